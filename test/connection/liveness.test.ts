@@ -35,7 +35,7 @@ function simulate (limits: Partial<typeof LIMITS>, pingsByText: boolean) {
     readingPaused: false as boolean,
     busy: false,
     ending: false,
-    mailboxStands: false as boolean,
+    isMailboxBlocked: false as boolean,
     callbackAsks: false as boolean,
     delivered: 0,
     frames: 0,
@@ -64,7 +64,7 @@ function simulate (limits: Partial<typeof LIMITS>, pingsByText: boolean) {
     else if (step === 'waits') peer.messagesRead = ++peer.frames
     else if (step === 'asks') peer.callbackAsks = true
     else if (step === 'callback' || step === 'returns') {
-      Object.assign(peer, { mailboxStands: step === 'callback', callbackAsks: false })
+      Object.assign(peer, { isMailboxBlocked: step === 'callback', callbackAsks: false })
     } else if (step === 'pause' || step === 'resume') peer.readingPaused = step === 'pause'
     else if (step === 'takes') peer.bytesTaken += 1_400_000
     else if (step === 'last part') peer.bytesTaken = -1

@@ -2,7 +2,7 @@ import t from 'tap'
 import { deepStrictEqual } from 'node:assert'
 import { setImmediate as turn } from 'node:timers/promises'
 import fc from 'fast-check'
-import { Mailbox, type Letter } from '../../src/server/connection/mailbox.ts'
+import { Mailbox, type MailboxItem } from '../../src/server/connection/mailbox.ts'
 import { EventLoop } from '../../src/server/event-loop.ts'
 import { runPlan, World } from '../helpers/lifecycle.ts'
 import type { Op } from '../helpers/lifecycle-model.ts'
@@ -13,7 +13,7 @@ import { watchProcess } from '../helpers/until.ts'
 /** What a callback, or the test, does with a mailbox. */
 interface Action { type: string, bytes?: number }
 interface Command extends Action { async?: boolean, actions?: readonly Action[], length?: number }
-interface Scripted extends Letter { n: number, async: boolean, actions: readonly Action[] }
+interface Scripted extends MailboxItem { n: number, async: boolean, actions: readonly Action[] }
 type Frame = Scripted & { readonly bytes: number }
 type Tested = Pick<Mailbox<Scripted>, 'post' | 'offer' | 'close' | 'retain'>
 

@@ -3,7 +3,7 @@ import { createHook } from 'node:async_hooks'
 import { setImmediate as turn } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { Mailbox, type Letter } from '../../src/server/connection/mailbox.ts'
+import { Mailbox, type MailboxItem } from '../../src/server/connection/mailbox.ts'
 import { EventLoop } from '../../src/server/event-loop.ts'
 import { connect } from '../helpers/client.ts'
 import { openRaw, text, wire } from '../helpers/raw.ts'
@@ -53,7 +53,7 @@ void t.test('a connection that posts endless infos to itself does not block othe
   t.same(await busy.closed, { code: 1000, reason: '' }, 'its own frames are handled too')
 })
 
-interface Numbered extends Letter { readonly n: number }
+interface Numbered extends MailboxItem { readonly n: number }
 
 /** A mailbox for a million letters. */
 function build (deliver: (letter: Numbered) => boolean) {

@@ -1,7 +1,7 @@
 import { setTimeout as work } from 'node:timers/promises'
 import t from 'tap'
 import { EventLoop } from '../../src/server/event-loop.ts'
-import { Patience } from '../../src/server/transport/progress.ts'
+import { ProgressTimeout } from '../../src/server/transport/progress.ts'
 import { connect } from '../helpers/client.ts'
 import { openRaw, text } from '../helpers/raw.ts'
 import { echo, startRoute, startServer, type Handler } from '../helpers/server.ts'
@@ -54,7 +54,7 @@ void t.test('a peer that always takes a little has a time limit, too', async (t)
   const sending = { get bytesTaken () { return bytesTaken++ } }
   const from = performance.now()
   await new Promise<void>((resolve) => {
-    const patience = new Patience(sending, new EventLoop(), 5, 50, resolve)
+    const patience = new ProgressTimeout(sending, new EventLoop(), 5, 50, resolve)
     t.teardown(() => patience.stop())
   })
   t.ok(performance.now() - from > 49)

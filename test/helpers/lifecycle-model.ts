@@ -13,7 +13,7 @@ export interface Op {
   code?: number | undefined
 }
 
-interface Letter { kind: string, id: string, script: Script }
+interface MailboxItem { kind: string, id: string, script: Script }
 
 export const INFO: Script = { async: false, infos: 0, outcome: 'push' }
 
@@ -28,25 +28,25 @@ const FAILURES = ['throw', 'no result', 'bad code']
 export class LifeModel {
   readonly log: string[] = []
   readonly wire: string[] = []
-  running: Letter | undefined
+  running: MailboxItem | undefined
   ended = false
   /** The server ends the connection when the running callback has finished. */
   #drains = false
-  #waiting: Letter[] = []
-  #staged: Letter[] = []
+  #waiting: MailboxItem[] = []
+  #staged: MailboxItem[] = []
   #state = ''
   #reason = ''
   #initReturned = false
   /** True while frames can be sent: the peer has not closed, but it may have sent FIN. */
   #open = true
 
-  post (letter: Letter): void {
+  post (letter: MailboxItem): void {
     if (this.ended || this.#drains) return
     this.#waiting.push(letter)
     if (this.running === undefined) this.release()
   }
 
-  offer (letter: Letter): boolean {
+  offer (letter: MailboxItem): boolean {
     if (this.ended || this.#drains) return false
     this.#staged.push(letter)
     return true
@@ -86,7 +86,7 @@ export class LifeModel {
     if (this.running === undefined) this.#terminate()
   }
 
-  #begin (reason: string, isKept: (letter: Letter) => boolean): void {
+  #begin (reason: string, isKept: (letter: MailboxItem) => boolean): void {
     if (!this.ended) this.#reason = reason
     this.ended = true
     this.#waiting = this.#waiting.filter(isKept)
@@ -109,7 +109,7 @@ export class LifeModel {
     }
   }
 
-  #finish ({ kind, id, script: { infos, outcome } }: Letter): void {
+  #finish ({ kind, id, script: { infos, outcome } }: MailboxItem): void {
     this.log.push(`ends ${id}`)
     for (let i = 0; i < infos; i++) {
       const taken = this.offer({ kind: 'info', id: `${id}.${i}`, script: INFO })

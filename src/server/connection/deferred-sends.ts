@@ -1,6 +1,6 @@
 import type { OutgoingFrame } from '../../wire/frame.ts'
 import { PreparedMessage } from '../transport/prepared-message.ts'
-import type { Following } from './route-context.ts'
+import type { Cursor } from './route-context.ts'
 import type { ConnectionCore } from './core.ts'
 
 export interface DeferredSendsOwner extends ConnectionCore {
@@ -23,7 +23,7 @@ interface Held {
  */
 export class AfterResult {
   readonly topics = new Set<string>()
-  readonly followings: Following[] = []
+  readonly followings: Cursor[] = []
   /** Bytes that are held. */
   bytes = 0
   readonly #connection: DeferredSendsOwner

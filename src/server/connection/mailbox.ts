@@ -2,7 +2,7 @@ import type { AsyncContext } from '../async-context.ts'
 import type { EventLoop, TurnTask } from '../event-loop.ts'
 import type { ResolvedOptions } from '../options/options.ts'
 
-export interface Letter {
+export interface MailboxItem {
   /** Payload bytes of a frame. Letters that are not frames have none. */
   readonly bytes?: number
   /**
@@ -14,7 +14,7 @@ export interface Letter {
 type Limits = Pick<ResolvedOptions, 'maxMailboxLength' | 'maxMailboxBytes' | 'maxMailboxInfos'>
 
 /** `enter`: calls a function in the async context in which letters are delivered. */
-export interface MailboxOwner<L extends Letter> extends Pick<AsyncContext, 'enter'> {
+export interface MailboxOwner<L extends MailboxItem> extends Pick<AsyncContext, 'enter'> {
   readonly limits: Limits
   readonly appIo: { readonly loop: Pick<EventLoop, 'atEndOfTurn'> }
   /**
@@ -38,7 +38,7 @@ export const LONG_MAILBOX = 16
  * Letters are handled in the async context of the owner. It is entered once for each read, and once
  * for all letters that are handled in a row.
  */
-export class Mailbox<L extends Letter> implements TurnTask {
+export class Mailbox<L extends MailboxItem> implements TurnTask {
   readonly #owner: MailboxOwner<L>
   /**
    * The waiting letters, from `#head` on. A ring buffer would be smaller, but an array grows

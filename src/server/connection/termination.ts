@@ -2,7 +2,7 @@ import { setMaxListeners } from 'node:events'
 import { FST_WEBSOCK_CALLBACK_TIMEOUT, FST_WEBSOCK_INVALID_ADDRESS } from '../errors.ts'
 import { TimeLimit } from '../event-loop.ts'
 import { isThenable } from '../foreign-value.ts'
-import { Patience, SLOW_PEER_MS } from '../transport/progress.ts'
+import { ProgressTimeout, SLOW_PEER_MS } from '../transport/progress.ts'
 import { closeCodes } from '../../wire/close-codes.ts'
 import type { Connection } from './connection.ts'
 
@@ -30,7 +30,7 @@ export class Ending {
   #waiters: Array<(isWhole: boolean) => void> | undefined
   #socketClosed = false
   #timer: TimeLimit | undefined
-  #initTimer: Patience | undefined
+  #initTimer: ProgressTimeout | undefined
 
   constructor (connection: Connection) {
     this.#connection = connection
@@ -60,9 +60,9 @@ export class Ending {
       connection.fail(error, closeCodes.internalError)
     }
     // `init` may send more than the peer can take in that time.
-    this.#initTimer = new Patience(queue, loop, initTimeoutMs, Infinity, () => {
+    this.#initTimer = new ProgressTimeout(queue, loop, initTimeoutMs, Infinity, () => {
       if (queue.bytesTaken === -1) return fail()
-      this.#initTimer = new Patience(queue, loop, SLOW_PEER_MS, Infinity, fail)
+      this.#initTimer = new ProgressTimeout(queue, loop, SLOW_PEER_MS, Infinity, fail)
     })
   }
 
@@ -89,7 +89,7 @@ export class Ending {
   begin (works: boolean): void {
     this.#timer?.stop()
     this.#initTimer?.stop()
-    this.#connection.traffic.connectionEnds(this.#connection)
+    this.#connection.telemetry.connectionEnds(this.#connection)
     this.abort()
     if (!works) return this.#terminate()
     const halfMs = this.#connection.limits.terminateTimeoutMs / 2
@@ -165,7 +165,7 @@ export class Ending {
 
   #terminate (): void {
     const connection = this.#connection
-    const { endReason, hasState, route: { handler }, traffic: { callbacks } } = connection
+    const { endReason, hasState, route: { handler }, telemetry: { callbacks } } = connection
     if (this.#terminated || endReason === undefined) return
     this.#terminated = true
     if (!hasState) return this.#finish()
@@ -218,8 +218,8 @@ export class Ending {
 
   #endWhenDone (): void {
     if (!this.#terminateSettled || !this.#socketClosed) return
-    const { traffic, route, options } = this.#connection
-    traffic.connectionGone(this.#connection)
+    const { telemetry, route, options } = this.#connection
+    telemetry.connectionGone(this.#connection)
     route.onGone(options)
   }
 }

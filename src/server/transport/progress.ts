@@ -41,7 +41,7 @@ export interface Sending {
  * A time limit for a peer. It begins again for as long as the peer takes what waits for it, at most
  * until `mostMs` have passed.
  */
-export class Patience {
+export class ProgressTimeout {
   readonly #sending: Sending
   readonly #loop: EventLoop
   readonly #ms: number

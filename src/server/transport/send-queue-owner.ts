@@ -26,7 +26,7 @@ export interface Traffic {
 
 export interface SendQueueOwner {
   readonly limits: SendQueueLimits
-  readonly traffic: Traffic
+  readonly telemetry: Traffic
   readonly appIo: AppIo
   /**
    * With `slowPeer: 'close'`: more than `maxBufferedBytes` wait for the peer. May be called more

@@ -6,7 +6,7 @@ import { FIRST_BYTES, RSV1 } from '../protocol/frame-header.ts'
 import type { OutgoingFrame } from '../../wire/frame.ts'
 import type { PreparedBatch } from './prepared-batch.ts'
 import { PreparedMessage } from './prepared-message.ts'
-import { countTaken, Patience, SLOW_PEER_MS } from './progress.ts'
+import { countTaken, ProgressTimeout, SLOW_PEER_MS } from './progress.ts'
 import type { SendQueueOwner } from './send-queue-owner.ts'
 import { WAITING_OVERHEAD, WaitingMessages, type WaitingMessage } from './waiting-messages.ts'
 import { MAX_BATCH_BYTES, type BatchWriter } from './write-batcher.ts'
@@ -50,7 +50,7 @@ export class SendQueue implements BatchWriter, TickTask {
   /** While it exists, messages go behind those that wait in it. */
   #waiting: WaitingMessages | undefined
   /** With `close`: ends the connection when the peer stops taking a result. */
-  #patience: Patience | undefined
+  #patience: ProgressTimeout | undefined
   /** Number of writes that were made behind unsent bytes, and are not sent yet. */
   #waitingWrites = 0
   #unreadPongs = 0
@@ -109,7 +109,7 @@ export class SendQueue implements BatchWriter, TickTask {
     const { limits: { slowPeer }, appIo: { loop } } = this.#owner
     this.#waiting = new WaitingMessages(this.deflate)
     if (slowPeer !== 'close') return
-    this.#patience = new Patience(this, loop, SLOW_PEER_MS, Infinity, () => {
+    this.#patience = new ProgressTimeout(this, loop, SLOW_PEER_MS, Infinity, () => {
       this.#endWaiting()
       this.#owner.closeSlowPeer(this.bufferedBytes)
     })
@@ -248,7 +248,7 @@ export class SendQueue implements BatchWriter, TickTask {
     // Its 'close' event is still to come. A handler that sends in a loop must learn it at once.
     if (this.socket.destroyed) return this.stop()
     this.bytesSent += bytes.length
-    this.#owner.traffic.bytesSent += bytes.length
+    this.#owner.telemetry.bytesSent += bytes.length
     const sent = this.#countWrite()
     // Only a socket of Node tells how much of a write the peer has taken, so other streams get
     // parts.
@@ -313,12 +313,12 @@ export class SendQueue implements BatchWriter, TickTask {
   /** Counts dropped messages. */
   drop (messages: number): void {
     this.droppedMessages += messages
-    this.#owner.traffic.messagesDropped += messages
+    this.#owner.telemetry.messagesDropped += messages
   }
 
   #countSent (messages: number): void {
     this.messagesSent += messages
-    this.#owner.traffic.messagesSent += messages
+    this.#owner.telemetry.messagesSent += messages
   }
 
   /** Removes and counts the broadcasts that are to be written now. */

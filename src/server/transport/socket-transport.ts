@@ -6,7 +6,7 @@ import type { Deflate } from '../protocol/deflate.ts'
 import { FrameParser, type FrameSink } from '../protocol/frame-parser.ts'
 import { closeCodes } from '../../wire/close-codes.ts'
 import type { SendQueueLimits, SendQueueOwner, Traffic } from './send-queue-owner.ts'
-import { Patience } from './progress.ts'
+import { ProgressTimeout } from './progress.ts'
 import { SendQueue } from './send-queue.ts'
 
 export interface TransportLimits extends SendQueueLimits {
@@ -30,7 +30,7 @@ export interface TransportTraffic extends Traffic {
 /** Receives the messages and events of a transport. No method may throw. */
 export interface TransportOwner extends SendQueueOwner {
   readonly limits: TransportLimits
-  readonly traffic: TransportTraffic
+  readonly telemetry: TransportTraffic
   /** True with a rate limit: `count` must be called. */
   readonly metered: boolean
   /** Reading of the socket was paused. `pauseEnded` follows when it is read again. */
@@ -84,7 +84,7 @@ export class SocketTransport implements FrameSink {
   #writingEnded = false
   /** Bytes received after our close frame. */
   #bytesAfterClose = 0
-  #timer: Patience | undefined
+  #timer: ProgressTimeout | undefined
   #reading = false
   /** Chunks that a stream emitted while another chunk was being parsed. */
   #unread: Buffer[] | undefined
@@ -211,7 +211,7 @@ export class SocketTransport implements FrameSink {
   /** Handles received bytes. */
   read (chunk: Buffer): void {
     this.bytesRead += chunk.length
-    this.#owner.traffic.bytesReceived += chunk.length
+    this.#owner.telemetry.bytesReceived += chunk.length
     if (this.#reading) {
       (this.#unread ??= []).push(chunk)
       return
@@ -306,8 +306,8 @@ export class SocketTransport implements FrameSink {
     const sent = (): number => queue.bytesSent - this.#socket.writableLength
     const last = sent() + queue.bufferedBytes
     const sending = { get bytesTaken () { return sent() < last ? queue.bytesTaken : -1 } }
-    this.#timer = new Patience(sending, this.#owner.appIo.loop, ms, MAX_CLOSE_MS, () => {
-      this.#owner.traffic.timeouts.close++
+    this.#timer = new ProgressTimeout(sending, this.#owner.appIo.loop, ms, MAX_CLOSE_MS, () => {
+      this.#owner.telemetry.timeouts.close++
       this.#socket.destroy()
     })
   }
