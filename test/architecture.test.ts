@@ -72,22 +72,22 @@ const imports = files.flatMap(readImports)
 
 void t.test('each layer imports only what it may', async (t) => {
   t.ok(imports.length > 50, 'imports are found')
-  t.same(files.filter((file) => RULES[layerOf(file)] === undefined), [], 'files without a layer')
-  t.same(imports.filter((line) => !isAllowed(line)).map(show), [])
+  t.strictSame(files.filter((file) => RULES[layerOf(file)] === undefined), [], 'files without a layer')
+  t.strictSame(imports.filter((line) => !isAllowed(line)).map(show), [])
 })
 
 void t.test('there is no import circle, except of types in one folder', async (t) => {
-  t.same(findCircle(imports.filter(ties)), [])
+  t.strictSame(findCircle(imports.filter(ties)), [])
 })
 
 void t.test('no file except the entries only re-exports', async (t) => {
   const entry = /^((asyncapi|client|metrics|testing|testing\/engines)\/)?index\.ts$/
   const barrels = files.filter((file) => /^export (type )?(\*|\{[^}]*\}) from/m.test(read(file)))
-  t.same(barrels.filter((file) => !entry.test(file)), [])
+  t.strictSame(barrels.filter((file) => !entry.test(file)), [])
 })
 
 void t.test('a file has 400 lines at most, with one class or function 600', async (t) => {
-  t.same(files.filter((file) => isTooLong(read(file))), [])
+  t.strictSame(files.filter((file) => isTooLong(read(file))), [])
 })
 
 void t.test('each folder has a README that names each of its files', async (t) => {
@@ -96,7 +96,7 @@ void t.test('each folder has a README that names each of its files', async (t) =
     const text = existsSync(readme) ? readFileSync(readme, 'utf8') : ''
     return file.includes('/') && !text.includes(`\`${basename(file)}\``)
   })
-  t.same(unnamed, [])
+  t.strictSame(unnamed, [])
 })
 
 void t.test('the rules of this test refuse forbidden imports', async (t) => {
@@ -116,15 +116,15 @@ void t.test('the rules of this test refuse forbidden imports', async (t) => {
     line('index', 'asyncapi/index'),
     line('index', 'testing/index')
   ]
-  t.same(refused.filter(isAllowed).map(show), [])
-  t.same(findCircle([line('a', 'b'), line('b', 'c'), line('c', 'b')]), ['b', 'c', 'b'])
-  t.same(findCircle([line('a', 'b'), line('a', 'c'), line('b', 'd'), line('c', 'd')]), [])
-  t.same([types('a/b', 'a/c'), types('a/b', 'c/d'), line('a/b', 'a/c')].map(ties), [
+  t.strictSame(refused.filter(isAllowed).map(show), [])
+  t.strictSame(findCircle([line('a', 'b'), line('b', 'c'), line('c', 'b')]), ['b', 'c', 'b'])
+  t.strictSame(findCircle([line('a', 'b'), line('a', 'c'), line('b', 'd'), line('c', 'd')]), [])
+  t.strictSame([types('a/b', 'a/c'), types('a/b', 'c/d'), line('a/b', 'a/c')].map(ties), [
     false, true, true
   ])
   const file = (lines: number, exports: number): string =>
     'export class A {}\n'.repeat(exports) + '//\n'.repeat(lines - exports)
-  t.same([file(400, 2), file(401, 2), file(600, 1), file(601, 1)].map(isTooLong), [
+  t.strictSame([file(400, 2), file(401, 2), file(600, 1), file(601, 1)].map(isTooLong), [
     false, true, false, true
   ])
 })

@@ -14,12 +14,12 @@ const Said = Type.Object({ event: Type.Literal('said'), text: Type.String() })
 
 void t.test("AsyncAPI's parser accepts every route of the example", async (t) => {
   const { app, document } = await describe(t, exampleRoutes)
-  t.same(Object.values(document.channels).map(({ address }) => address).sort(), [
+  t.strictSame(Object.values(document.channels).map(({ address }) => address).sort(), [
     '/socket', '/ws/answers/{id}', '/ws/chat/{room}', '/ws/connection_timer/{name}', '/ws/echo',
     '/ws/gossip', '/ws/stream'
   ])
-  t.same(await diagnose(document), [])
-  t.same(await diagnose(app.asyncapi({ yaml: true })), [], 'the same as YAML')
+  t.strictSame(await diagnose(document), [])
+  t.strictSame(await diagnose(app.asyncapi({ yaml: true })), [], 'the same as YAML')
   t.ok('ws.gossip.send' in document.operations)
   t.notOk('ws.gossip.receive' in document.operations, 'it has no handleIn')
   const { messages } = document.channels['socket']!
@@ -35,7 +35,7 @@ void t.test('answers to questions are the reply of the send operation', async (t
     },
     websocketHandler: {}
   }))
-  t.same(await diagnose(document), [])
+  t.strictSame(await diagnose(document), [])
   const channel = { $ref: '#/channels/root' }
   t.match(document.operations, {
     'root.send': { reply: { channel, messages: [{ $ref: `${channel.$ref}/messages/answer.yes` }] } }
@@ -77,21 +77,21 @@ void t.test('a route has its address, handshake, messages, security and texts', 
       oauth: { type: 'oauth2', flows: { clientCredentials: flow } }
     }
   })
-  t.same(await diagnose(document), [])
+  t.strictSame(await diagnose(document), [])
   t.match(document, {
     asyncapi: '3.1.0',
     info: { title: 'Rooms', version: '2.0.0', tags: [{ name: 'chat' }] }
   })
   const { tags, parameters, bindings, ...channel } = document.channels['v1.rooms.room']!
   t.match(channel, { address: '/v1/rooms/{room}', title: 'A room', description: 'Talk.' })
-  t.same(tags, [{ name: 'chat', description: 'All that talks' }])
+  t.strictSame(tags, [{ name: 'chat', description: 'All that talks' }])
   t.match(parameters?.['room'], { description: 'its name', examples: ['lobby'] })
   t.match(parameters?.['room'], { 'x-schema': { type: 'string', minLength: 1 } })
   const { query: described, headers } = bindings.ws
-  t.same(described?.['required'], ['nick'], 'a property with a default is not required')
-  t.same(headers?.['required'], ['x-version', 'sec-websocket-protocol'])
+  t.strictSame(described?.['required'], ['nick'], 'a property with a default is not required')
+  t.strictSame(headers?.['required'], ['x-version', 'sec-websocket-protocol'])
   t.match(headers, { properties: { 'sec-websocket-protocol': { examples: ['chat.2', 'chat.1'] } } })
-  t.same(Object.keys(channel.messages), ['receive.say', 'receive.leave', 'send.said'], 'no infos')
+  t.strictSame(Object.keys(channel.messages), ['receive.say', 'receive.leave', 'send.said'], 'no infos')
   t.match(channel.messages['receive.say'], {
     name: 'say',
     title: 'Say it',
@@ -99,11 +99,11 @@ void t.test('a route has its address, handshake, messages, security and texts', 
     examples: [{ payload: { event: 'say', text: 'hi' } }]
   })
   t.match(channel.messages['receive.leave'], { description: 'Go.' })
-  t.same(document.operations['v1.rooms.room.receive']?.messages.map(({ $ref }) => $ref), [
+  t.strictSame(document.operations['v1.rooms.room.receive']?.messages.map(({ $ref }) => $ref), [
     '#/channels/v1.rooms.room/messages/receive.say',
     '#/channels/v1.rooms.room/messages/receive.leave'
   ])
-  t.same(document.operations['v1.rooms.room.send']?.action, 'send')
+  t.strictSame(document.operations['v1.rooms.room.send']?.action, 'send')
   t.match(document.operations['v1.rooms.room.send']?.security, [
     { $ref: '#/components/securitySchemes/session' },
     { type: 'oauth2', scopes: ['talk'] }
@@ -130,13 +130,13 @@ void t.test('raw, typed and binary messages are described', async (t) => {
     app.get('/plain', { schema: { hide: true }, websocketHandler: {} })
     app.get('/http', () => ({}))
   })
-  t.same(await diagnose(document), [])
-  t.same(Object.keys(document.channels), ['raw', 'silent', 'typed', 'packed'])
-  t.same(Object.keys(document.channels['raw']!.messages), [
+  t.strictSame(await diagnose(document), [])
+  t.strictSame(Object.keys(document.channels), ['raw', 'silent', 'typed', 'packed'])
+  t.strictSame(Object.keys(document.channels['raw']!.messages), [
     'receive.text', 'receive.binary', 'send.text', 'send.binary'
   ])
   const silent = Object.keys(document.operations).filter((key) => key.startsWith('silent'))
-  t.same(silent, ['silent.send'], 'a route without handleIn has no receive operation')
+  t.strictSame(silent, ['silent.send'], 'a route without handleIn has no receive operation')
   const { typed: ofTyped, packed } = document.channels
   const contentType = 'application/json'
   t.match(ofTyped!.messages['receive.message'], { payload: {}, deprecated: true, contentType })
@@ -162,15 +162,15 @@ void t.test('details for which AsyncAPI has no field are in texts and extensions
       a: { type: 'httpApiKey', in: 'query', name: 'a' }, b: { type: 'http', scheme: 'basic' }
     }
   })
-  t.same(await diagnose(document), [])
+  t.strictSame(await diagnose(document), [])
   const channels = Object.values(document.channels)
-  t.same(channels.map(({ address }) => address), [
+  t.strictSame(channels.map(({ address }) => address), [
     '/', '/', '/', '/files/{dir}/{wildcard}', '/at/{hour}h{minute}m/{from}-{to}', '/a:b/{odd_name}'
   ])
   t.match(document.operations['root.send']?.description, 'Needed together: a and b.')
-  t.same(channels[0]?.servers, [{ $ref: '#/servers/one.example.com' }])
+  t.strictSame(channels[0]?.servers, [{ $ref: '#/servers/one.example.com' }])
   t.match(channels[1]?.description, 'Only for hosts that match /^two\\./.')
-  t.same(channels[2]?.bindings.ws.headers?.['required'], ['accept-version'])
+  t.strictSame(channels[2]?.bindings.ws.headers?.['required'], ['accept-version'])
   t.match(channels[3]?.parameters?.['wildcard'], { 'x-wildcard': true })
   t.match(channels[4]?.parameters?.['hour'], { description: 'Matches ^\\d{2}' })
 })
@@ -187,7 +187,7 @@ void t.test('names of Object.prototype are names like others', async (t) => {
     })
   }
   const { channels, components } = app.asyncapi()
-  t.same([Object.keys(channels), Object.keys(components.schemas)], [names, names])
+  t.strictSame([Object.keys(channels), Object.keys(components.schemas)], [names, names])
 })
 
 void t.test('mistakes are errors at start', async (t) => {

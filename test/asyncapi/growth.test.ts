@@ -42,7 +42,7 @@ void t.test('a channel costs no more on the page of a large document', async (t)
       channels: Object.fromEntries(ids.map((id) => [id, { messages: { hi: { name: id } } }])),
       operations: { ...operations }
     })
-    t.same(model.channels.map(({ receive }: any) => receive[0].name), ids)
+    t.strictSame(model.channels.map(({ receive }: any) => receive[0].name), ids)
     return reads / channels
   }
   t.equal(readsPerChannel(400), readsPerChannel(20))

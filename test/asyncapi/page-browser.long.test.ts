@@ -62,7 +62,7 @@ void t.test('a whole chat works in the console', { skip, timeout: 120_000 }, asy
   await page.click('form .primary')
   await page.waitForSelector('.log [data-direction=note] >> text=The server refused the upgrade')
   t.equal(await page.title(), 'The example server of fastify-websock')
-  t.same(problems.filter((text) => !/WebSocket connection to .* failed/.test(text)), [])
+  t.strictSame(problems.filter((text) => !/WebSocket connection to .* failed/.test(text)), [])
 })
 
 void t.test('a Gossip login works in the console', { skip, timeout: 120_000 }, async (t) => {
@@ -86,7 +86,7 @@ void t.test('a Gossip login works in the console', { skip, timeout: 120_000 }, a
   await page.waitForSelector('.state[data-state=connected]')
   await page.click('form .primary')
   await page.waitForSelector('.log [data-direction=note] >> text=closed 1000 normal')
-  t.same(problems, [])
+  t.strictSame(problems, [])
 })
 
 void t.test('raw channels take text and bytes', { skip, timeout: 120_000 }, async (t) => {
@@ -106,7 +106,7 @@ void t.test('raw channels take text and bytes', { skip, timeout: 120_000 }, asyn
   t.match(await page.textContent('.verdict'), 'hexadecimal')
   await say(page, '00 ff')
   await received(page, 'binary').locator('pre:text-is("00 ff")').waitFor()
-  t.same(problems, [])
+  t.strictSame(problems, [])
 })
 
 void t.test('no text of a document becomes markup', { skip, timeout: 120_000 }, async (t) => {
@@ -166,7 +166,7 @@ void t.test('no text of a document becomes markup', { skip, timeout: 120_000 }, 
   await page.locator('.log [data-direction=down] pre').waitFor()
   t.equal(await page.locator('img, main script, nav script').count(), 0)
   t.equal(await page.title(), MARKUP, 'the title of the document, which no script has changed')
-  t.same(problems, [])
+  t.strictSame(problems, [])
 })
 
 void t.test('the page works by keyboard, and on a phone', { skip, timeout: 120_000 }, async (t) => {
@@ -200,5 +200,5 @@ void t.test('the page works by keyboard, and on a phone', { skip, timeout: 120_0
   t.ok(await page.isVisible('#nav'))
   await page.keyboard.press('Escape')
   t.notOk(await page.isVisible('#nav'))
-  t.same(problems, [])
+  t.strictSame(problems, [])
 })

@@ -88,7 +88,7 @@ void t.test('sample returns a value that matches the schema', async (t) => {
   )
   for (const schema of [...sampled, ...more]) {
     const value = sample(schema, model)
-    t.same(check(schema, value, model), [], JSON.stringify([schema, value]))
+    t.strictSame(check(schema, value, model), [], JSON.stringify([schema, value]))
   }
 })
 

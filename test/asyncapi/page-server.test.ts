@@ -61,13 +61,13 @@ void t.test('each file has its type and is sent again only when it has changed',
     const ask = (tag: string) =>
       app.inject({ url: `/docs/${name}`, headers: { 'if-none-match': tag } })
     const again = await ask(`"other", W/${String(headers['etag'])}`)
-    t.same([again.statusCode, again.body], [304, ''], name)
+    t.strictSame([again.statusCode, again.body], [304, ''], name)
     t.equal((await ask('"other"')).statusCode, 200)
   }
-  t.same((await app.inject('/docs/json')).json(), document)
+  t.strictSame((await app.inject('/docs/json')).json(), document)
   t.equal((await app.inject('/docs/yaml')).body, app.asyncapi({ yaml: true }))
   t.equal((await app.inject('/docs/../package.json')).statusCode, 404)
-  t.same(Object.keys(document.channels), ['ws'], 'the page itself is not in the document')
+  t.strictSame(Object.keys(document.channels), ['ws'], 'the page itself is not in the document')
 })
 
 void t.test('the policy of the page allows its own files and servers only', async (t) => {

@@ -24,7 +24,7 @@ async function payloadOf (t: any, receive: unknown, { route = {}, prepare, optio
     prepare?.(app)
     app.get('/', { ...route, schema: { websocket: { receive } }, websocketHandler } as never)
   }, options)
-  if (valid) t.same(await diagnose(document), [], 'the parser reports no diagnostic')
+  if (valid) t.strictSame(await diagnose(document), [], 'the parser reports no diagnostic')
   const [message] = Object.values(document.channels['root']!.messages)
   return { payload: message?.payload, schemas: document.components.schemas, document }
 }
@@ -42,9 +42,9 @@ void t.test('recursive schemas become a component, however they refer to themsel
     ['an id that is a URL', { $id: 'https://example.com/schemas/Node', ...kids('#') }]
   ] as const) {
     const { payload, schemas } = await payloadOf(t, schema, { valid: true, ...UNCHECKED })
-    t.same(payload, { $ref: '#/components/schemas/Node' }, name)
-    t.same(schemas.Node.properties.kids.items, { $ref: '#/components/schemas/Node' }, name)
-    t.same(Object.keys(schemas), ['Node'], name)
+    t.strictSame(payload, { $ref: '#/components/schemas/Node' }, name)
+    t.strictSame(schemas.Node.properties.kids.items, { $ref: '#/components/schemas/Node' }, name)
+    t.strictSame(Object.keys(schemas), ['Node'], name)
   }
 })
 
@@ -80,9 +80,9 @@ void t.test('shared schemas become components once, with the names of refResolve
       })
     }
   })
-  t.same(await diagnose(document), [])
+  t.strictSame(await diagnose(document), [])
   const names = Object.keys(document.components.schemas).sort()
-  t.same(names, ['own', 'own-2', 'shared', 'text'], 'schemas that differ by context have two names')
+  t.strictSame(names, ['own', 'own-2', 'shared', 'text'], 'schemas that differ by context have two names')
   const { query } = document.channels['a']!.bindings.ws
   const text = { $ref: '#/components/schemas/text' }
   t.match(query, { type: 'object', properties: { text } }, 'the binding has the properties itself')
@@ -94,7 +94,7 @@ void t.test('shared schemas become components once, with the names of refResolve
       }
     }
   })
-  t.same(Object.keys(named.schemas), ['shared-0', 'part-1'])
+  t.strictSame(Object.keys(named.schemas), ['shared-0', 'part-1'])
 })
 
 void t.test('members of unions become messages, named by their field or title', async (t) => {
@@ -123,7 +123,7 @@ void t.test('members of unions become messages, named by their field or title', 
     const prepare = (app: App): void => { app.addSchema({ $id: 'A', ...a }) }
     const { document } = await payloadOf(t, receive, { valid: true, prepare })
     const messages = Object.values(document.channels['root']!.messages)
-    t.same(messages.slice(0, -2).map(({ name }) => name), names)
+    t.strictSame(messages.slice(0, -2).map(({ name }) => name), names)
   }
 })
 
@@ -155,10 +155,10 @@ void t.test('keywords that draft 07 does not have are translated', async (t) => 
       app.get(`/${i}`, { ...UNCHECKED.route, schema, websocketHandler } as never)
     }
   })
-  t.same(await diagnose(document), [])
+  t.strictSame(await diagnose(document), [])
   cases.forEach(([schema, payload], i) => {
     const [message] = Object.values(document.channels[String(i)]!.messages)
-    t.same(message?.payload, payload, Object.keys(schema).join())
+    t.strictSame(message?.payload, payload, Object.keys(schema).join())
   })
 })
 
@@ -188,7 +188,7 @@ void t.test('zod: received messages have the input type, sent ones the output', 
     const websocketOptions = { codec: JSON_CODEC }
     app.get('/codec', { schema, websocketOptions, websocketHandler } as never)
   })
-  t.same(await diagnose(document), [])
+  t.strictSame(await diagnose(document), [])
   const { messages } = document.channels['zod']!
   const payload = { properties: { date: { type: 'string' } }, required: ['event', 'date'] }
   t.match(messages['receive.at'], { name: 'at', title: 'At', payload })
@@ -212,5 +212,5 @@ void t.test('a schema that is no JSON Schema is refused; transform converts it',
       })
     }
   })
-  t.same(payload, { type: 'string' })
+  t.strictSame(payload, { type: 'string' })
 })

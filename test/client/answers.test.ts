@@ -31,7 +31,7 @@ void t.test('a question is answered with its reference, before what is queued', 
   end()
   for (const event of ['a', 'b', 'c']) client.send({ event })
   await untilTrue(() => server.received.length === 5)
-  t.same(server.received.filter(({ event }) => event === 'yes'), [
+  t.strictSame(server.received.filter(({ event }) => event === 'yes'), [
     { event: 'yes', n: 1, ref: REF }, { event: 'yes', n: 2, ref: 7 }
   ])
   t.equal(server.received.at(-1)?.event, 'c')
@@ -56,7 +56,7 @@ void t.test('an answer is sent on the connection that asked, and on no later one
   await until(client, 'open')
   decided.resolve({ event: 'late' })
   await client.request({ event: 'ask' })
-  t.same(server.received.map(({ event }) => event), ['ask'])
+  t.strictSame(server.received.map(({ event }) => event), ['ask'])
 })
 
 void t.test('what fails is reported and not answered, nothing is an empty answer', async (t) => {
@@ -71,7 +71,7 @@ void t.test('what fails is reported and not answered, nothing is an empty answer
     return question.n === 2 ? { n: 2n } : undefined
   }) as () => Promise<object>)
   await untilTrue(() => server.received.length === 1 && errors.length === 2)
-  t.same(server.received, [{ ref: REF }])
+  t.strictSame(server.received, [{ ref: REF }])
   t.match(errors, ['not now', /BigInt/])
 })
 

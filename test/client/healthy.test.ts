@@ -56,7 +56,7 @@ void t.test('a queue arrives whole with the options that a page shows', async (t
     // These join the queue: the order stays.
     sendAll(120, 130)
     await client.request({ event: 'ask', n: 130 }, { timeoutMs: 60_000 })
-    t.same(received.map(({ n }) => n), Array.from({ length: 131 }, (_, n) => n))
+    t.strictSame(received.map(({ n }) => n), Array.from({ length: 131 }, (_, n) => n))
     t.equal(visits(), 1)
   })))
 })
@@ -133,7 +133,7 @@ void t.test('a queue waits for the next connection while its own is closing', as
   for (const socket of server.sockets) socket.resume()
   await until(client, 'waiting')
   await client.request({ event: 'ask', n: 150 })
-  t.same(written, Array.from({ length: 151 }, (_, n) => n))
+  t.strictSame(written, Array.from({ length: 151 }, (_, n) => n))
 })
 
 void t.test('the late timers of a hidden page in Safari end no healthy connection', async (t) => {

@@ -24,8 +24,8 @@ void t.test('a listener gets the messages with its value, until it is removed', 
     socket.once('message', () => say(socket, { event: 'last', n: 5 }))
   }
   await all.promise
-  t.same(heard.map(({ n }) => n), [0, 2])
-  t.same(never, [])
+  t.strictSame(heard.map(({ n }) => n), [0, 2])
+  t.strictSame(never, [])
 })
 
 void t.test('a callback that throws or rejects is reported, others are called', async (t) => {
@@ -55,8 +55,8 @@ void t.test('a callback that throws or rejects is reported, others are called', 
   // Node reports unhandled rejections at the end of a turn.
   await new Promise(setImmediate)
   const wanted = ['async listener', 'listener', 'onMessage', 'onOpen', 'subscriber']
-  t.same([...new Set(errors)].sort(), wanted)
-  t.same(uncaught, errors.map(() => 'onError itself'))
+  t.strictSame([...new Set(errors)].sort(), wanted)
+  t.strictSame(uncaught, errors.map(() => 'onError itself'))
 })
 
 void t.test('a frame with an odd object in a field of the client is no message', async (t) => {
@@ -104,8 +104,8 @@ void t.test('each connection may have another codec, and a frame several message
   client.send({ event: 'end' })
   await until(client, 'waiting')
   for (let n = 0; n < 2; n++) t.match(await client.request({ event: 'x' }), { event: 'lines' })
-  t.same(heard.slice(0, 7), ['packed', 'text', 'more', 'lines', 1, 2, 'lines'])
-  t.same(errors, [])
+  t.strictSame(heard.slice(0, 7), ['packed', 'text', 'more', 'lines', 1, 2, 'lines'])
+  t.strictSame(errors, [])
 })
 
 void t.test('a message that cannot be encoded throws, and is not sent', async (t) => {
@@ -146,8 +146,8 @@ void t.test('an iteration gets each message, and ends with the client', async (t
     if (got.push(n) === 100) client.close()
   }
   await both
-  t.same(got, Array.from({ length: 100 }, (_, n) => n))
-  t.same(other, [0, 1, 2])
+  t.strictSame(got, Array.from({ length: 100 }, (_, n) => n))
+  t.strictSame(other, [0, 1, 2])
   t.match(await client[Symbol.asyncIterator]().next(), { done: true }, 'the client is closed')
 })
 
@@ -188,5 +188,5 @@ void t.test('without `protocols` the WebSocket class gets no list, not an empty 
     }
     connect(t, 'ws://localhost', { WebSocket: Own as never })
   })
-  t.same(given, [undefined])
+  t.strictSame(given, [undefined])
 })

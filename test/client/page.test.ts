@@ -148,10 +148,10 @@ void t.test(
     await heard(6)
 
     const [all, sent] = await page.evaluate<[number[], number[]]>('[window.heard, window.sent]')
-    t.same(all.filter((n) => n < 100), [1, 2, 3, 4, 5, 6])
-    t.same(all.filter((n) => n > 100), sent)
+    t.strictSame(all.filter((n) => n < 100), [1, 2, 3, 4, 5, 6])
+    t.strictSame(all.filter((n) => n > 100), sent)
     t.ok(sent.length >= 2, `${sent.length} messages were queued`)
-    t.same(problems.filter((problem) => !problem.includes('ERR_INTERNET_DISCONNECTED')), [])
+    t.strictSame(problems.filter((problem) => !problem.includes('ERR_INTERNET_DISCONNECTED')), [])
   }
 )
 
@@ -167,9 +167,9 @@ void t.test('React and Svelte use the client as a store', { skip, timeout: 300_0
   await page.waitForFunction("window.statuses.filter((status) => status === 'open').length === 2")
   await page.evaluate('window.client.close()')
   await page.waitForSelector('#react >> text="closed"')
-  t.same(await page.evaluate('window.statuses'), [
+  t.strictSame(await page.evaluate('window.statuses'), [
     'connecting', 'open', 'waiting', 'connecting', 'open', 'closed'
   ])
   await page.evaluate('window.root.unmount(); window.end()')
-  t.same(problems, [])
+  t.strictSame(problems, [])
 })

@@ -30,7 +30,7 @@ void t.test('a route answers the ping of a client by itself', async (t) => {
     for (let n = 0; n < 3; n++) client.send('\x80')
     for (let n = 0; n < 3; n++) t.equal(await client.next(), '\x80', path)
   }
-  t.same(calls, [])
+  t.strictSame(calls, [])
   t.equal(app.websock.stats().routes['/raw']?.messagesReceived, 0)
 })
 
@@ -46,7 +46,7 @@ void t.test('pings keep a connection open, but not an idle one', async (t) => {
   await until(client, 'open')
   t.match(await until(connect(t, url('/idle'), options), 'waiting'), { code: 1000, reason: 'idle' })
   t.equal(client.getSnapshot().status, 'open')
-  t.same(heard, [], 'an answer is no message')
+  t.strictSame(heard, [], 'an answer is no message')
 })
 
 void t.test('a server that reads no more is not taken for dead', async (t) => {

@@ -24,7 +24,7 @@ void t.test('the url function gets the newest position of each kept topic', asyn
   await until(client, 'open')
   await until(client, 'waiting')
   await until(client, 'open')
-  t.same(positions, [
+  t.strictSame(positions, [
     '', 'hall-9.17~lobby_.2~room_1.20-a', many.slice(50).map(({ position }) => position).join('~')
   ])
 })
@@ -63,5 +63,5 @@ void t.test('a client that is cut again and again misses nothing of its topics',
   }
   await last.promise
   const all = Array.from({ length: 200 }, (_, n) => n)
-  t.same(heard, { lobby: all, hall: all })
+  t.strictSame(heard, { lobby: all, hall: all })
 })

@@ -14,7 +14,7 @@ void t.test('states come in order, and each is one object until the next', async
     t.equal(state, client.getSnapshot())
     states.push(state)
   })
-  t.same(states, [{ status: 'connecting', attempt: 1 }], 'a subscriber is called at once')
+  t.strictSame(states, [{ status: 'connecting', attempt: 1 }], 'a subscriber is called at once')
   t.equal(client.getSnapshot(), client.getSnapshot())
   const before = Date.now()
   const waiting = await until(client, 'waiting')
@@ -22,7 +22,7 @@ void t.test('states come in order, and each is one object until the next', async
   t.ok(waiting.until >= before && waiting.until <= Date.now() + 20)
   await until(client, 'open')
   client.close(4001, 'enough')
-  t.same(client.getSnapshot(), { status: 'closed', code: 4001, reason: 'enough' })
+  t.strictSame(client.getSnapshot(), { status: 'closed', code: 4001, reason: 'enough' })
   client.close(4002)
   t.equal(states.map(({ status }) => status).join(' '),
     'connecting open waiting connecting open closed')
@@ -110,7 +110,7 @@ void t.test('a url function is called for each attempt, and may fail or hang', a
     if (signals.length === 2) return new Promise<string>(() => {})
     return `${server.url}?token=${signals.length}`
   }, { connectTimeoutMs: 1500 })
-  t.same(signals, [], 'not called in the turn of connect')
+  t.strictSame(signals, [], 'not called in the turn of connect')
   t.match(await until(client, 'waiting'), { code: 1006, error: { message: 'no token' } })
   await until(client, 'connecting')
   t.match(await until(client, 'waiting'), { code: 1006, reason: 'timeout' })
@@ -193,7 +193,7 @@ void t.test('a connection that ends soon counts as a failure, a long one does no
     await until(client, 'waiting')
   }
   await until(client, 'open')
-  t.same(attempts, [1, 2, 3, 2, 3])
+  t.strictSame(attempts, [1, 2, 3, 2, 3])
 })
 
 void t.test('a socket that opens after it was closed is closed again', async (t) => {

@@ -16,7 +16,7 @@ void t.test('messages sent before the connection arrive after those of onOpen', 
   await until(client, 'open')
   t.equal(client.send(say('c')), 'sent')
   await client.request({ event: 'ask' })
-  t.same(texts(server.received).slice(0, 4), ['hello', 'a', 'b', 'c'])
+  t.strictSame(texts(server.received).slice(0, 4), ['hello', 'a', 'b', 'c'])
 })
 
 void t.test('the queue keeps its bounds, and each dropped message is reported', async (t) => {
@@ -36,12 +36,12 @@ void t.test('the queue keeps its bounds, and each dropped message is reported', 
     const client = connect(t, server.url, { queue, onDrop: (message) => reported.push(message) })
     const results = [...'abcd'].map((text) => [text, client.send(say(text))])
     const result = (text: string) => refused.includes(text) ? 'refused' : 'queued'
-    t.same(results, [...'abcd'].map((text) => [text, result(text)]))
+    t.strictSame(results, [...'abcd'].map((text) => [text, result(text)]))
     server.received.length = 0
     await until(client, 'open')
     await client.request({ event: 'ask' })
-    t.same(texts(server.received.slice(0, -1)), [...sent], JSON.stringify(queue))
-    t.same(texts(reported), [...dropped])
+    t.strictSame(texts(server.received.slice(0, -1)), [...sent], JSON.stringify(queue))
+    t.strictSame(texts(reported), [...dropped])
     client.close()
   }
 })
@@ -52,7 +52,7 @@ void t.test('bytes are counted as UTF-8', async (t) => {
     const size = Buffer.byteLength(JSON.stringify(say(text)))
     const send = (maxBytes: number): unknown =>
       connect(t, server.url, { queue: { maxBytes } }).send(say(text))
-    t.same([send(size - 1), send(size)], ['refused', 'queued'], text)
+    t.strictSame([send(size - 1), send(size)], ['refused', 'queued'], text)
   }
 })
 
@@ -66,7 +66,7 @@ void t.test('messages in the queue of a closed client are reported', async (t) =
   client.send(say('b'))
   const asked = client.request({ event: 'ask' })
   client.close()
-  t.same(texts(reported), ['a', 'b'])
+  t.strictSame(texts(reported), ['a', 'b'])
   await t.rejects(asked, { code: 'closed', sent: false })
   t.equal(client.send(say('c')), 'refused')
   await t.rejects(client.request({ event: 'ask' }), { code: 'refused', sent: false })
@@ -85,7 +85,7 @@ void t.test('what is queued leaves before the close frame', async (t) => {
     if (way === 'close') client.close()
     else controller.abort()
     await untilTrue(() => server.received.length === said.length)
-    t.same(texts(server.received), said)
+    t.strictSame(texts(server.received), said)
   }
 })
 
@@ -114,7 +114,7 @@ void t.test('a request resolves with the message of its reference', async (t) =>
   client.on('answer', ({ n }) => { heard.push(n) })
   const asked = [{ event: 'x' }, { event: 'y' }, { event: 'z', ref: 12 }]
   const answers = await Promise.all(asked.map((message) => client.request(message)))
-  t.same(answers.map(({ n }) => n), [1, 1, 1])
+  t.strictSame(answers.map(({ n }) => n), [1, 1, 1])
   t.equal(answers[2]?.ref, 12, 'a reference of the message is kept')
   t.equal(new Set(answers.map(({ ref }) => ref)).size, 3)
   t.ok(heard.length >= 9, 'answers are passed to listeners too')
@@ -138,7 +138,7 @@ void t.test('a request whose connection ends rejects at once, and is not sent ag
   const lost: unknown[] = []
   await Promise.all([1, 2].map((n) => client.request({ event: 'never', n })
     .catch(({ code, sent }: ClientError) => lost.push([n, code, sent]))))
-  t.same(lost, [[1, 'lost', true], [2, 'lost', true]])
+  t.strictSame(lost, [[1, 'lost', true], [2, 'lost', true]])
   await until(client, 'open')
   await client.request({ event: 'ask' })
   t.equal(server.received.filter(({ n }) => n === 1).length, 1)
@@ -166,8 +166,8 @@ void t.test('requests with `retry` are sent again until they are answered, in or
   await t.rejects(client.request(say('once')), { code: 'lost', sent: true })
   client.send(say('between'))
   asked.push(ask('d'))
-  t.same(texts(await Promise.all(asked)), ['a', 'b', 'c', 'd'])
-  t.same(received.map((own) => own.join()), ['hello,a,b,c,once', 'hello,b', 'hello,b,c,between,d'])
+  t.strictSame(texts(await Promise.all(asked)), ['a', 'b', 'c', 'd'])
+  t.strictSame(received.map((own) => own.join()), ['hello,a,b,c,once', 'hello,b', 'hello,b,c,between,d'])
   const refs = new Set(server.received.flatMap(({ ref = [] }) => ref))
   t.equal(refs.size, 5, 'a repeated message has the same reference')
   for (const ref of refs) t.match(ref, /^[1-9]\d{14}$/)
@@ -199,7 +199,7 @@ void t.test('what was sent before the computer slept is not sent again', async (
   const asked = client.request(say('once'), { retry: true })
   await until(client, 'waiting')
   await client.request({ event: 'ask' })
-  t.same(server.received.map(({ event }) => event), ['say', 'ask'])
+  t.strictSame(server.received.map(({ event }) => event), ['say', 'ask'])
   client.close()
   await t.rejects(asked, { code: 'closed', sent: true })
 })

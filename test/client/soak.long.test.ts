@@ -126,15 +126,15 @@ void t.test(TITLE, { timeout: (SECONDS + 60) * 1000 }, async (t) => {
     t.not(client.getSnapshot().status, 'closed', 'no client has given up')
     client.close()
     const lost = [...answered].filter((n) => ran.get(`${id} ${n}`) !== 1)
-    t.same(lost, [], 'resolved requests that did not run once')
+    t.strictSame(lost, [], 'resolved requests that did not run once')
     const wrong = [...fates].filter(([n, fate]) =>
       /refused|dropped/.test(fate) && ran.has(`${id} ${n}`))
-    t.same(wrong, [], 'messages that were reported and ran')
+    t.strictSame(wrong, [], 'messages that were reported and ran')
   }
   await Promise.all(Array.from({ length: CLIENTS }, (_, id) => runClient(id)))
 
   t.comment(JSON.stringify(totals))
-  t.same([...ran].filter(([, times]) => times !== 1), [], 'each message was handled once')
+  t.strictSame([...ran].filter(([, times]) => times !== 1), [], 'each message was handled once')
   const { resolved = 0, rejected = 0, queued = 0, open = 0 } = totals
   const faults = FAULTS.reduce((sum, fault) => sum + (totals[fault] ?? 0), 0)
   t.ok(faults >= (SECONDS / CUT_EVERY_MS) * 1000, `${faults} faults`)

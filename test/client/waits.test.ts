@@ -37,6 +37,6 @@ void t.test('times that are longer than timers can be do not end at once', async
     const ping = { intervalMs: ms, timeoutMs: ms }
     const client = connect(t, server.url, { connectTimeoutMs: ms, ping })
     const answer = await client.request({ event: 'late', ref: 'a' }, { timeoutMs: ms })
-    t.same(answer, { event: 'late', ref: 'a' })
+    t.strictSame(answer, { event: 'late', ref: 'a' })
   }
 })

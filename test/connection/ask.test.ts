@@ -66,12 +66,12 @@ void t.test('a callback awaits an answer, which no callback sees', async (t) => 
   const { event, text, ref } = await next(client)
   t.match({ event, text, ref }, { event: 'confirm', text: 'delete', ref: /^[1-9]\d{14}$/ })
   client.send({ allow: true, ref })
-  t.same(await next(client), { event: 'done', what: 'delete true' })
-  t.same(await next(client), { event: 'done', what: 'plain' }, 'other messages wait')
+  t.strictSame(await next(client), { event: 'done', what: 'delete true' })
+  t.strictSame(await next(client), { event: 'done', what: 'plain' }, 'other messages wait')
   client.send({ allow: false, ref })
   client.send({ event: 'cancel', ref: '123456789012345', at: { ref } })
   await until(() => calls.includes('cancel'))
-  t.same(calls, ['guard do', 'delete', 'guard do', 'plain', 'guard cancel', 'cancel'])
+  t.strictSame(calls, ['guard do', 'delete', 'guard do', 'plain', 'guard cancel', 'cancel'])
   t.equal(server.app.websock.stats().routes['/']?.messagesReceived, 5)
 })
 
@@ -137,8 +137,8 @@ void t.test('the end of the connection rejects without a log line', async (t) =>
   client.send({ event: 'cancel' })
   client.close()
   await until(() => calls.includes('remote'))
-  t.same(calls.filter((call) => !call.startsWith('guard')), ['delete', 'save', 'cancel', 'remote'])
-  t.same(server.logs, [])
+  t.strictSame(calls.filter((call) => !call.startsWith('guard')), ['delete', 'save', 'cancel', 'remote'])
+  t.strictSame(server.logs, [])
 })
 
 void t.test('app.close() leaves answers a second, also those to a REST route', async (t) => {
@@ -155,11 +155,11 @@ void t.test('app.close() leaves answers a second, also those to a REST route', a
   const closed = server.app.close()
   await later(20)
   slow.send({ allow: true, ref })
-  t.same(await asked, { allow: true })
+  t.strictSame(await asked, { allow: true })
   await closed
   t.ok(performance.now() - startedAt > 900, 'the others have a second')
   t.equal(calls.at(-1), 'shutdown')
-  t.same(server.logs, [])
+  t.strictSame(server.logs, [])
 })
 
 void t.test('a full mailbox keeps the answer from being read, and the error says so', async (t) => {
@@ -206,12 +206,12 @@ void t.test('questions of tasks and of terminate, and their limits', async (t) =
   t.match([await next(client), await next(client)], [{ text: 'first' }, { text: 'second' }])
   await later(150)
   client.send({ allow: true, ref: JSON.parse(String(client.received[1])).ref })
-  t.same(await client.closed, { code: 1000, reason: '' }, 'who is asked is not idle')
+  t.strictSame(await client.closed, { code: 1000, reason: '' }, 'who is asked is not idle')
   t.match(seen, [
     /at most 2 questions/, 'enough', 'enough', /`timeoutMs` of ask must be an integer from 0/,
     /Unknown option `timeout`/, /a question is an object/, { allow: true }
   ])
-  t.same(server.logs, [])
+  t.strictSame(server.logs, [])
 })
 
 void t.test('the protocol says where the ref stands, in any encoding', async (t) => {
@@ -259,9 +259,9 @@ void t.test('the protocol says where the ref stands, in any encoding', async (t)
     write([70, id, 3])
     const [, ref] = await read()
     write([8, 68, ref, 6])
-    t.same(await read(), [50, 7, 3, 6], name)
+    t.strictSame(await read(), [50, 7, 3, 6], name)
   }
-  t.same(handled, rows.map(() => [48, 7]))
+  t.strictSame(handled, rows.map(() => [48, 7]))
 })
 
 void t.test('texts are decoded once, and those of no answer are never taken for one', async (t) => {
@@ -281,7 +281,7 @@ void t.test('texts are decoded once, and those of no answer are never taken for 
   const client = await connectAndSend(t, server.url('/'), '1')
   client.send({ ref: (await next(client)).ref })
   client.send('2')
-  t.same(await next(client), { decoded: 3 })
+  t.strictSame(await next(client), { decoded: 3 })
 })
 
 void t.test('a callback or task that awaits a message of its client is logged, once', async (t) => {

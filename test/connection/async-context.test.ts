@@ -88,8 +88,8 @@ void t.test('each callback runs in the context of its own upgrade, for any sende
   clients[1]?.close()
   await clients[1]?.closed
   await storage.run('drainer', () => websock.drain())
-  t.same(seen.filter((line) => !/^(\w+): .* in \1$/.test(line)), [])
-  t.same([...new Set(seen.map((line) => line.split(' ')[1]))].sort(), [
+  t.strictSame(seen.filter((line) => !/^(\w+): .* in \1$/.test(line)), [])
+  t.strictSame([...new Set(seen.map((line) => line.split(' ')[1]))].sort(), [
     'abort', 'handleControl', 'handleDrain', 'handleGap', 'handleIn', 'handleInfo',
     'handlePresence', 'init', 'run', 'run,', 'terminate'
   ])
@@ -112,5 +112,5 @@ void t.test('a topic listener keeps the context in which it subscribed', async (
     t.equal(storage.getStore(), 'publisher', 'the publisher keeps its own context')
   })
   await until(() => seen.length >= 3, 'three calls')
-  t.same(seen, [[1, 'listener'], [2, 'listener'], ['ann', 'listener']])
+  t.strictSame(seen, [[1, 'listener'], [2, 'listener'], ['ann', 'listener']])
 })

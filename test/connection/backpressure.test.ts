@@ -70,10 +70,10 @@ void t.test('at a limit of the mailbox reading stops, and no message is lost', a
     const taken = bytesTaken(held) - before
     t.ok(taken <= mark + ONE_READ, `${name}: ${taken} bytes were taken`)
     if (padding === 60_000) t.ok(client.socket.writableLength > 0, 'the client waits')
-    t.same(wire(client), ['text init'])
+    t.strictSame(wire(client), ['text init'])
     open()
     await client.until(() => client.frames().length === numbers.length + 2)
-    t.same(wire(client), texts('init', 'hold', ...numbers), `${name}: nothing is lost`)
+    t.strictSame(wire(client), texts('init', 'hold', ...numbers), `${name}: nothing is lost`)
   }
 })
 
@@ -99,7 +99,7 @@ void t.test('a pause of the handler and a pause of the mailbox are independent',
     t.equal(await takenMeanwhile(held), 0, 'paused by the handler when the mailbox has room again')
     ws.resume()
     await client.until(() => client.frames().length === 103)
-    t.same(wire(client), texts('init', 'hold', ...count(100), 'more'), first)
+    t.strictSame(wire(client), texts('init', 'hold', ...count(100), 'more'), first)
   }
 })
 
@@ -132,10 +132,10 @@ void t.test('infos beyond maxMailboxInfos close with 1013, or are dropped', asyn
     t.equal(await drop.next(), 'four')
   }
   const warnings = server.logs.map(({ msg }) => msg)
-  t.same(warnings, ['the mailbox is full: infos are dropped'])
+  t.strictSame(warnings, ['the mailbox is full: infos are dropped'])
   const close = await connectAndSend(t, server.url('/close'), 'go')
-  t.same(await close.closed, { code: 1013, reason: '' })
-  t.same(close.received, [])
+  t.strictSame(await close.closed, { code: 1013, reason: '' })
+  t.strictSame(close.received, [])
   drop.close()
   await drop.closed
   await server.app.close()
@@ -144,5 +144,5 @@ void t.test('infos beyond maxMailboxInfos close with 1013, or are dropped', asyn
   const error = { code: 'FST_WEBSOCK_MAILBOX_FULL', message }
   t.match(reasons, [{ type: 'error', code: 1013, error }, { type: 'remote' }])
   t.match(server.logs.at(-1), { err: error })
-  t.same(handled, { close: [], drop: [1, 2, 3, 4, 1, 2, 3, 4] })
+  t.strictSame(handled, { close: [], drop: [1, 2, 3, 4, 1, 2, 3, 4] })
 })

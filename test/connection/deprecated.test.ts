@@ -24,10 +24,10 @@ void t.test('a program for 0.1.0 runs, and each old name warns once', async (t) 
     const heard = new Set<unknown>()
     t.equal(refs[n]?.send('sent'), true)
     while (heard.size < 3) heard.add(await client.next())
-    t.same([...heard].sort(), ['once', 'sent', 'tick'])
+    t.strictSame([...heard].sort(), ['once', 'sent', 'tick'])
   }
   await until(() => warnings.length >= 4, 'no warnings')
-  t.same(warnings.map(String).sort(), [
+  t.strictSame(warnings.map(String).sort(), [
     'DeprecationWarning: The option `fastLane` has no effect: remove it',
     'DeprecationWarning: ref.send is now ref.post',
     'DeprecationWarning: ws.sendAfter is now ws.postAfter',

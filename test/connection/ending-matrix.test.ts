@@ -255,7 +255,7 @@ async function perform (t: Test, { server, lives }: Running, one: Case): Promise
   const idle = one.handler === 'is idle'
   const byThePeer = /closes|FIN|resets/.test(one.trigger)
   const rest = idle || (byThePeer && one.handler === 'runs') ? ['m1', 'm2'] : []
-  t.same(life.handled, ['work', ...rest], `${label}: handled`)
+  t.strictSame(life.handled, ['work', ...rest], `${label}: handled`)
   // A drain waits for the running callback before it begins the end.
   const waits = one.handler === 'never returns' && one.trigger !== 'the server drains'
   const leastMs = waits ? TERMINATE_TIMEOUT_MS - 5 : -1

@@ -23,10 +23,10 @@ void t.test('a violation of the protocol ends the connection and is named', asyn
       t.match(reason, { type: 'error', code, error: { code: 'FST_WEBSOCK_PROTOCOL_ERROR' } }, name)
       problems.add(`${reason.error?.message}`.replace(/ \d+/, ' N'))
       const calls = ['init', ...messages.map((message) => `in ${message}`)]
-      t.same(endings.calls.slice(called), calls, `${name}: what is handled`)
+      t.strictSame(endings.calls.slice(called), calls, `${name}: what is handled`)
     }
   }
-  t.same([...problems].sort(), [
+  t.strictSame([...problems].sort(), [
     'RSV1 is set', 'RSV2 or RSV3 is set', 'a close frame with one byte of payload',
     'a close frame with the code N', 'a close reason that is not UTF-8',
     'a continuation without a message', 'a control frame with more than N bytes',
@@ -45,7 +45,7 @@ void t.test('what a peer sent before its FIN is handled, although it does not re
   await raw.until(({ size }) => size > 1000)
   raw.write(text('save')).socket.pause().end()
   await endings.until('ends')
-  t.same(endings.calls, ['init', 'in list', 'in save'])
+  t.strictSame(endings.calls, ['init', 'in list', 'in save'])
   t.match(endings.ends, [{ reason: { type: 'remote', code: 1006 } }])
 })
 
@@ -74,16 +74,16 @@ void t.test('callbacks are abandoned after terminateTimeoutMs; terminate runs on
     const from = performance.now()
     await endings.app.close()
     t.ok(performance.now() - from >= 95, 'app.close() waits for it')
-    t.same(wire(raw), ['close 1012'])
+    t.strictSame(wire(raw), ['close 1012'])
     t.equal(endings.ends.length, hanging === 'init' ? 0 : 1, `${hanging}: there is no state yet`)
     t.match(endings.logs, [TIMED_OUT])
     open()
     await endings.until('ends')
     await later(() => {})
     t.match(endings.ends, [{ reason: { type: 'shutdown' }, state: undefined }])
-    t.same([endings.ends.length, endings.logs.length], [1, 1], hanging)
+    t.strictSame([endings.ends.length, endings.logs.length], [1, 1], hanging)
     const { connections } = endings.app.websock.stats().routes['/'] ?? {}
-    t.same(connections, { opening: 0, open: 0, closing: 0 })
+    t.strictSame(connections, { opening: 0, open: 0, closing: 0 })
   }
 })
 
@@ -135,9 +135,9 @@ void t.test('terminate reaches the others, and the last one to leave finds nobod
   a.close()
   t.equal(await b.next(), 'left')
   b.send('stop')
-  t.same([await c.next(), await c.next()], ['left', 'left'])
+  t.strictSame([await c.next(), await c.next()], ['left', 'left'])
   await server.app.close()
-  t.same(present, [2, 1, 0])
+  t.strictSame(present, [2, 1, 0])
 })
 
 void t.test('an init that exceeds initTimeoutMs closes with 1011, not after an end', async (t) => {
@@ -149,9 +149,9 @@ void t.test('an init that exceeds initTimeoutMs closes with 1011, not after an e
   const [leaving, closing] = [await openRaw(t, endings.port), await openRaw(t, endings.port)]
   leaving.socket.destroy()
   // The time of this one ends last.
-  t.same(await wireUntilClose(await openRaw(t, endings.port)), ['close 1011'])
-  t.same(await wireUntilClose(closing), ['close 1000'])
+  t.strictSame(await wireUntilClose(await openRaw(t, endings.port)), ['close 1011'])
+  t.strictSame(await wireUntilClose(closing), ['close 1000'])
   await endings.app.close()
-  t.same(endings.ends, [], 'terminate is not called without a state')
+  t.strictSame(endings.ends, [], 'terminate is not called without a state')
   t.equal(endings.logs.filter(({ callback }) => callback === 'init').length, 1)
 })

@@ -106,7 +106,7 @@ for (const [mode, wrap] of MODES) {
         const lines = failuresOf(trials.logs, trial.ws?.id)
         // Without a state there is no `terminate`.
         const ends = callback === 'init' ? 0 : 1
-        t.same(
+        t.strictSame(
           [frames, trial.ws?.signal.aborted, trial.terminated.length, lines.length],
           [['close 1011'], true, ends, 1],
           `${callback}, ${name}: frames, the aborted signal, calls of terminate, log lines`
@@ -115,7 +115,7 @@ for (const [mode, wrap] of MODES) {
         t.match(lines, [{ ...line, ...logged }], `${callback}, ${name}: the log line`)
         for (const { reason, state } of trial.terminated) {
           const { type, code: closed, error } = reason as { type: string, code: number, error: any }
-          t.same([type, closed, state], ['error', 1011, 'first'])
+          t.strictSame([type, closed, state], ['error', 1011, 'first'])
           if (code !== undefined) t.equal(error.code, code)
           else t.equal(error, THROWN[Number(name.slice(6))]?.[0], 'the same object')
         }
@@ -157,7 +157,7 @@ void t.test('a thenable that fails is a failure, others are applied once', async
   const trials = await startTrials(t)
   for (const [name, make] of Object.entries(FAILING)) {
     const { raw, trial } = await trials.open(t, 'handleIn', make)
-    t.same(await wireUntilClose(raw), ['close 1011'], name)
+    t.strictSame(await wireUntilClose(raw), ['close 1011'], name)
     t.match(trial.terminated, [{ reason: { error: boom } }], name)
     t.equal(failuresOf(trials.logs, trial.ws?.id).length, 1, `${name}: one line`)
   }
@@ -166,8 +166,8 @@ void t.test('a thenable that fails is a failure, others are applied once', async
     await raw.until(() => wire(raw).length > 0)
     raw.write(askState)
     await raw.until(() => wire(raw).length > 1)
-    t.same(wire(raw), ['text {"n":1}', stateAnswer('first')], `${name}: applied once`)
-    t.same(trial.terminated, [])
+    t.strictSame(wire(raw), ['text {"n":1}', stateAnswer('first')], `${name}: applied once`)
+    t.strictSame(trial.terminated, [])
   }
 })
 
@@ -184,9 +184,9 @@ void t.test('after a failure earlier messages arrive, and the state is kept', as
   })
   const [client, other] = [await connect(t, server.url('/')), await connect(t, server.url('/'))]
   for (const message of ['a', 'b', 'fail', 'c']) client.send(message)
-  t.same(await client.closed, { code: 1011, reason: '' })
-  t.same(client.received, ['0', big, '1', big, '2'], 'and no message after it')
-  t.same(ended, ['error', 2])
+  t.strictSame(await client.closed, { code: 1011, reason: '' })
+  t.strictSame(client.received, ['0', big, '1', big, '2'], 'and no message after it')
+  t.strictSame(ended, ['error', 2])
   other.send('a')
   for (const message of ['0', big, '1']) t.equal(await other.next(), message, 'another one is open')
   t.equal(server.logs.length, 1)
@@ -209,10 +209,10 @@ void t.test('without a send schema a message of a wrong type is a failure', asyn
   })
   for (const index of wrong.keys()) {
     const client = await connectAndSend(t, server.url('/'), String(index))
-    t.same(await client.closed, { code: 1011, reason: '' })
-    t.same(client.received, [])
+    t.strictSame(await client.closed, { code: 1011, reason: '' })
+    t.strictSame(client.received, [])
   }
-  t.same(errors, wrong.map(() => 'FST_WEBSOCK_UNSENDABLE'))
+  t.strictSame(errors, wrong.map(() => 'FST_WEBSOCK_UNSENDABLE'))
 })
 
 void t.test('a terminate that fails is logged once, after the close frame', async (t) => {
@@ -230,8 +230,8 @@ void t.test('a terminate that fails is logged once, after the close frame', asyn
       terminate: terminate as () => void
     })
     const client = await connectAndSend(t, server.url('/'), 'stop')
-    t.same(await client.closed, { code: 4000, reason: 'bye' })
-    t.same(client.received, ['last'])
+    t.strictSame(await client.closed, { code: 4000, reason: 'bye' })
+    t.strictSame(client.received, ['last'])
     await server.app.close()
     t.match(server.logs, [{ level: 50, callback: 'terminate', route: '/', websocket: /./ }])
     t.equal(server.logs.length, 1, String(terminate))
@@ -249,12 +249,12 @@ void t.test('a callback that fails after the end is logged and changes nothing',
     await until(() => trial.calls.length > 0)
     raw.socket.destroy()
     await new Promise((resolve) => trial.ws?.signal.addEventListener('abort', resolve))
-    t.same(trial.terminated, [], 'terminate waits for it')
+    t.strictSame(trial.terminated, [], 'terminate waits for it')
     fail()
     if (callback === 'init') await later(() => later(() => {}))
     else await until(() => trial.terminated.length > 0)
     const end = { reason: { type: 'remote', code: 1006, reason: '' }, state: 'first' }
-    t.same(trial.terminated, callback === 'init' ? [] : [end], callback)
+    t.strictSame(trial.terminated, callback === 'init' ? [] : [end], callback)
     t.match(failuresOf(trials.logs, trial.ws?.id), [{ err: { message: 'late' } }], callback)
   }
 })
@@ -262,5 +262,5 @@ void t.test('a callback that fails after the end is logged and changes nothing',
 void t.test('no failure above has caused an unhandled rejection or exception', async (t) => {
   // An unhandled rejection is reported after the microtasks of its turn.
   await later(() => {})
-  t.same(stray, [])
+  t.strictSame(stray, [])
 })

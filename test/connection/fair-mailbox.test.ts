@@ -47,7 +47,7 @@ void t.test('1 500 frames at once are answered, whatever comes meanwhile', async
       const answer = await client.next()
       if (answer !== 'hello') answers.push(answer)
     }
-    t.same(answers, numbers(1500), other)
+    t.strictSame(answers, numbers(1500), other)
     t.equal(otherCalls > 0, other !== 'a broadcast', 'the handler was called for the event')
   }
 })
@@ -123,7 +123,7 @@ void t.test('gaps and presence reach a connection that is too slow for its topic
   t.equal(gaps.length, 1, 'handleGap is called once for two gaps')
   t.ok((gaps[0] ?? 0) >= lostMs, 'its time counts from the first one until now')
   const byKey = (one: PresenceEntry, two: PresenceEntry): number => (one.key < two.key ? -1 : 1)
-  t.same([...view.values()].sort(byKey), websock.presence('room').sort(byKey))
+  t.strictSame([...view.values()].sort(byKey), websock.presence('room').sort(byKey))
   t.ok(view.size > 10)
   websock.publish('room', 'last')
   t.equal(await client.next(), 'last')
@@ -144,5 +144,5 @@ void t.test('handleDrain is called once for several drains, with the shortest ti
   open()
   t.equal((await client.closed).code, 1012)
   await Promise.all(ends)
-  t.same(drains, [3000])
+  t.strictSame(drains, [3000])
 })

@@ -84,10 +84,10 @@ for (const [mode, wrap] of MODES) {
       server.calls.length = 0
       const client = await connectAndSend(t, server.url('/'), ...messages)
       t.equal((await client.closed).code, code)
-      t.same(client.received, ['ready', ...received])
-      t.same(server.calls.filter((call) => !call.startsWith('guard')), calls)
+      t.strictSame(client.received, ['ready', ...received])
+      t.strictSame(server.calls.filter((call) => !call.startsWith('guard')), calls)
       await until(() => server.ends.length > 0)
-      t.same(server.ends.splice(0), [end])
+      t.strictSame(server.ends.splice(0), [end])
     }
     t.match(server.logs, [{ callback: 'handleIn', err: { message: 'said' } }])
   })
@@ -100,7 +100,7 @@ for (const [mode, wrap] of MODES) {
     for (const n of numbers) server.contexts[0]?.post(n)
     await raw.until(() => wire(raw).length === 61)
     const pairs = server.calls.join().match(/guard say,say \d+/g)
-    t.same(pairs, numbers.map((n) => `guard say,say ${n}`))
+    t.strictSame(pairs, numbers.map((n) => `guard say,say ${n}`))
     t.equal(server.calls.filter((call) => call === 'control').length, 20)
   })
 }
@@ -108,13 +108,13 @@ for (const [mode, wrap] of MODES) {
 void t.test('an invalid message, an info and a ping do not call the guard', async (t) => {
   const server = await startGuarded(t, () => {})
   const client = await connectAndSend(t, server.url('/'), '{"event":"shout"}')
-  t.same([await client.next(), await client.next()], ['ready', 'invalid'])
+  t.strictSame([await client.next(), await client.next()], ['ready', 'invalid'])
   server.contexts[0]?.post('told')
   t.equal(await client.next(), 'told')
   client.socket.ping()
   client.send('no json')
   t.equal((await client.closed).code, 1011)
-  t.same(server.calls, ['invalid mismatch', 'info told', 'control', 'invalid undecodable'])
+  t.strictSame(server.calls, ['invalid mismatch', 'info told', 'control', 'invalid undecodable'])
   t.match(server.logs, [{ callback: 'handleIn', err: { message: 'invalid' } }])
 })
 
@@ -158,7 +158,7 @@ void t.test('an end while a guard runs: its message is handled, if that is in ti
     await closing
     await until(() => server.ends.length === 1)
     await later(() => {})
-    t.same(server.calls.filter((call) => !call.startsWith('guard')), calls, how)
-    t.same(server.ends, [end])
+    t.strictSame(server.calls.filter((call) => !call.startsWith('guard')), calls, how)
+    t.strictSame(server.ends, [end])
   }
 })

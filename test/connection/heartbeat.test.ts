@@ -17,7 +17,7 @@ void t.test('an event loop that stalls repeatedly ends no peer that answers', as
     while (performance.now() < until);
     await turn()
   }
-  t.same([wire(raw), endings.ends], [['ping', 'ping', 'ping'], []])
+  t.strictSame([wire(raw), endings.ends], [['ping', 'ping', 'ping'], []])
 })
 
 void t.test('a client that disconnects is noticed while the server does not read', async (t) => {

@@ -199,15 +199,15 @@ void t.test(TITLE, { timeout: TIMEOUT_MS }, async (t) => {
     const sizes = `heap ${mib(heapUsed)} external ${mib(external)} RSS ${mib(rss)} MiB`
     t.comment(`${sizes}, CPU ${Math.round((user + system) / 1e6)} s`)
   }
-  t.same(wrong, {}, 'each client got the expected frames')
+  t.strictSame(wrong, {}, 'each client got the expected frames')
   t.ok(after.peak >= CROWD + 1, `at least ${CROWD} were open at once`)
   t.equal(after.connections, 0, 'no socket is left')
   t.ok(after.inits > (ROUNDS * CONNECTIONS) / 2, 'more than half of them had a state')
-  t.same([after.terminates, after.doubled], [after.inits, 0], 'terminate ran once for each of them')
-  t.same(after.listeners, before.listeners, 'no listener of the servers and the process is left')
+  t.strictSame([after.terminates, after.doubled], [after.inits, 0], 'terminate ran once for each of them')
+  t.strictSame(after.listeners, before.listeners, 'no listener of the servers and the process is left')
   // Immediates and timers are those of the report itself.
   const own = { Immediate: 0, Timeout: 0 }
-  t.same({ ...after.resources, ...own }, { ...before.resources, ...own }, 'no resource is left')
+  t.strictSame({ ...after.resources, ...own }, { ...before.resources, ...own }, 'no resource is left')
   const objects = await server.ask<Record<string, number>>('objects', 40_000)
   t.equal(Object.keys(objects).length, 5)
   for (const [name, count] of Object.entries(objects)) {

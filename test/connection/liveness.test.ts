@@ -151,7 +151,7 @@ for (const [title, limits, steps] of ROWS) {
     const { actions, run } = simulate(limits, false)
     for (const step of steps) {
       if (typeof step === 'string') run(step)
-      else t.same(actions, step.map((action) => action.replace(' ', ' at ')))
+      else t.strictSame(actions, step.map((action) => action.replace(' ', ' at ')))
     }
   })
 }
@@ -160,9 +160,9 @@ void t.test('text pings are answered in a pause, but not behind a large message'
   const { actions, run } = simulate(noPings, true)
   // As many answers as a peer may leave unread would end the connection.
   for (const step of ['pause', 'takes', '2000 s, takes']) run(step)
-  t.same(actions, [])
+  t.strictSame(actions, [])
   for (const step of ['last part', '2 s']) run(step)
-  t.same(actions, ['answer at 2001', 'answer at 2002'])
+  t.strictSame(actions, ['answer at 2001', 'answer at 2002'])
 })
 
 void t.test('a check of many peers ends after a moment, and the next one goes on', async (t) => {

@@ -239,7 +239,7 @@ void t.test('random operations on a connection have the results of the model', a
     const end = /^terminate (\w+)/.exec(model.log.at(-1) ?? '')?.[1] ?? 'init failed'
     ends[end] = (ends[end] ?? 0) + 1
   }), settings)
-  t.same(faults, [])
+  t.strictSame(faults, [])
   t.ok(Object.keys(ends).length === 5 || settings.numRuns < 150, 'all five kinds of end occurred')
   t.comment(`${settings.numRuns} connections, ${JSON.stringify(ends)}, seed ${settings.seed}`)
 })

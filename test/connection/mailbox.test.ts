@@ -32,7 +32,7 @@ void t.test('frames of one read are handled in one tick, without a promise', asy
   client.write(Buffer.concat(Array.from({ length: frames }, () => text('x'))))
   await client.until(() => client.frames().length === 1)
   const expected = { promises: 0, ticked: false, state: frames - 1 }
-  t.same(wire(client), [`text ${JSON.stringify(expected)}`])
+  t.strictSame(wire(client), [`text ${JSON.stringify(expected)}`])
 })
 
 void t.test('a connection that posts endless infos to itself does not block others', async (t) => {
@@ -46,11 +46,11 @@ void t.test('a connection that posts endless infos to itself does not block othe
     handleIn: (message, _state, ws) => message.data === 'stop' ? ws.stop() : ws.push(message)
   })
   const [busy, other] = [await connect(t, server.url('/?busy')), await connect(t, server.url('/'))]
-  t.same([await busy.next(), await other.next()], ['ready', 'ready'])
+  t.strictSame([await busy.next(), await other.next()], ['ready', 'ready'])
   for (let i = 0; i < 20; i++) t.equal(await other.ask(`${i}`), `${i}`)
   t.ok(rounds > 20)
   busy.send('stop')
-  t.same(await busy.closed, { code: 1000, reason: '' }, 'its own frames are handled too')
+  t.strictSame(await busy.closed, { code: 1000, reason: '' }, 'its own frames are handled too')
 })
 
 interface Numbered extends MailboxItem { readonly n: number }
@@ -83,7 +83,7 @@ void t.test('a million letters are delivered in order, frames and infos', async 
     t.ok(mailbox.length >= 999_999)
     if (kind === 'frames') mailbox.next()
     else await turn()
-    t.same([seen, mailbox.length], [{ last: 999_999, ordered: true }, 0], kind)
+    t.strictSame([seen, mailbox.length], [{ last: 999_999, ordered: true }, 0], kind)
   }
 })
 

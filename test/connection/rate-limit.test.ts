@@ -24,7 +24,7 @@ void t.test('a client that floods is closed with 1008', async (t) => {
     const raw = await openRaw(t, server.port)
     raw.write(Buffer.concat(Array.from({ length: 6 }, () => sent)))
     const answers = answer === undefined ? [] : Array.from({ length: 5 }, () => answer)
-    t.same(await wireUntilClose(raw), [...answers, 'close 1008 rate limit'], what)
+    t.strictSame(await wireUntilClose(raw), [...answers, 'close 1008 rate limit'], what)
     raw.write(closeFrame(1008))
     await raw.ended
     await server.until('ends')
@@ -43,7 +43,7 @@ void t.test("with over: 'wait' the client is slowed down and no message is lost"
   await raw.until((client) => client.frames().length === 60)
   raw.write(text('60'))
   await raw.until((client) => client.frames().length === 61)
-  t.same(wire(raw), Array.from({ length: 61 }, (_, i) => `text ${i}`))
+  t.strictSame(wire(raw), Array.from({ length: 61 }, (_, i) => `text ${i}`))
   const ms = performance.now() - from
   t.ok(ms >= 390, `61 messages at 20 in 200 ms took ${Math.round(ms)} ms`)
 })
@@ -71,5 +71,5 @@ void t.test('a client may have to wait longer than a timer can run', async (t) =
   raw.write(text('x'.repeat(1000)))
   await until(() => server.app.websock.stats().heldReaders.count === 1)
   for (let n = 0; n < 10; n++) await turn()
-  t.same(warnings, [])
+  t.strictSame(warnings, [])
 })

@@ -67,11 +67,11 @@ void t.test('connections follow each other, on any node, each with the last stat
   two.app.websock.subscribe('refused', {})
   const { client: first, open } = await say(t, one, session)
   const [second, third] = [await connect(t, two.url('/')), await connect(t, one.url('/'))]
-  for (const { closed } of [first, second]) t.same(await closed, { code: 1008, reason: 'replaced' })
+  for (const { closed } of [first, second]) t.strictSame(await closed, { code: 1008, reason: 'replaced' })
   t.equal(third.received.length, 0, 'it waits for the first one')
   open()
   t.equal(await third.next(), 'abc true')
-  t.same(session.ends, [REPLACED, REPLACED])
+  t.strictSame(session.ends, [REPLACED, REPLACED])
   third.close()
   await third.closed
   await until(() => session.ends.length === 3)
@@ -142,7 +142,7 @@ void t.test('a node that is gone, or older, is not waited for', async (t) => {
   await client.next()
   const since = performance.now()
   t.equal(await (await connect(t, one.url('/'))).next(), ' false')
-  t.same(await client.closed, { code: 1008, reason: 'replaced' }, 'the older node closes it')
+  t.strictSame(await client.closed, { code: 1008, reason: 'replaced' }, 'the older node closes it')
   session.owner = 'gone.1'
   t.equal(await (await connect(t, one.url('/'))).next(), ' false')
   t.ok(performance.now() - since < 8_000)

@@ -68,20 +68,20 @@ for (const [mode, wrap] of MODES) {
         raw.write(askState)
         await raw.until(() => wire(raw).length > frames.length)
         const what = `${callback}, ${name}`
-        t.same(wire(raw), [...frames, stateAnswer(state ?? before)], `${what}: frames, the state`)
-        t.same(trial.terminated, [], `${what}: terminate is not called`)
+        t.strictSame(wire(raw), [...frames, stateAnswer(state ?? before)], `${what}: frames, the state`)
+        t.strictSame(trial.terminated, [], `${what}: terminate is not called`)
       }
       for (const [act, frames, reason, state] of STOPS) {
         const { raw, trial } = await trials.open(t, callback, wrap(act))
         const what = `${callback}, ${String(act)}`
-        t.same(await wireUntilClose(raw), frames, `${what}: frames`)
+        t.strictSame(await wireUntilClose(raw), frames, `${what}: frames`)
         await until(() => trial.terminated.length > 0)
-        t.same(trial.terminated, [{ reason, state: state ?? before }], what)
+        t.strictSame(trial.terminated, [{ reason, state: state ?? before }], what)
         const { error } = trial.terminated[0]?.reason as { error?: unknown }
         t.equal(error, 'error' in reason ? known : undefined, 'the same error object')
       }
     }
-    t.same(trials.logs, [], 'a stop is not logged as a failure')
+    t.strictSame(trials.logs, [], 'a stop is not logged as a failure')
   })
 }
 
@@ -92,7 +92,7 @@ void t.test('each valid close code is sent', async (t) => {
   ]
   for (const code of codes) {
     const { raw } = await trials.open(t, 'handleIn', (ws) => ws.stop('normal', [code, 'r']))
-    t.same(await wireUntilClose(raw), [`close ${code} r`])
+    t.strictSame(await wireUntilClose(raw), [`close ${code} r`])
   }
   const sendable = Object.values(closeCodes).filter((code) => code !== 1005 && code !== 1006)
   t.ok(sendable.every((code) => codes.includes(code)), 'they include those of closeCodes')
@@ -121,9 +121,9 @@ void t.test('functions of ws can be destructured', async (t) => {
     }
   }))
   const client = await connect(t, server.url('/'))
-  t.same([await client.next(), await client.next()], ['hello', 'one,two'])
+  t.strictSame([await client.next(), await client.next()], ['hello', 'one,two'])
   t.equal(await client.ask('go'), 'one,two,three')
-  t.same(await client.closed, { code: 4000, reason: 'bye' })
+  t.strictSame(await client.closed, { code: 4000, reason: 'bye' })
 })
 
 void t.test('ws has the id, ref, log, signal and subprotocol of the connection', async (t) => {
@@ -147,11 +147,11 @@ void t.test('ws has the id, ref, log, signal and subprotocol of the connection',
   for (const [protocols, subprotocol] of [[['a', 'b'], 'b'], [['a'], 'a'], [[], null]] as const) {
     const client = await connect(t, server.url('/who'), { protocols: [...protocols] })
     const { id, ...rest } = await client.nextJson<{ id: string }>()
-    t.same(rest, { address: id, ref: id, subprotocol, bufferedBytes: 0, aborted: false })
+    t.strictSame(rest, { address: id, ref: id, subprotocol, bufferedBytes: 0, aborted: false })
     t.match(server.logs.at(-1), { msg: 'from init', websocket: id, route: '/who' })
     t.equal(await client.ask('same?'), 'true', 'the same in each callback')
     seen.add(id)
   }
   t.equal(seen.size, 3, 'ids are unique')
-  t.same(warnings, [], 'many listeners of the signal are no leak')
+  t.strictSame(warnings, [], 'many listeners of the signal are no leak')
 })

@@ -44,10 +44,10 @@ void t.test('a message that ws.send cannot send closes with 1011 and is logged o
   })
   const client = await connectAndSend(t, server.url('/'), {})
   t.equal((await client.closed).code, 1011)
-  t.same(client.received, ['{"n":1}'], 'no message of a list is sent when one cannot be sent')
+  t.strictSame(client.received, ['{"n":1}'], 'no message of a list is sent when one cannot be sent')
   await until(() => returned.length > 1)
-  t.same(returned, [false, 'error'])
-  t.same(server.logs.map(({ callback }) => callback), ['ws.send'])
+  t.strictSame(returned, [false, 'error'])
+  t.strictSame(server.logs.map(({ callback }) => callback), ['ws.send'])
 })
 
 void t.test('ws.close: earlier messages are sent first, the result is not sent', async (t) => {
@@ -65,11 +65,11 @@ void t.test('ws.close: earlier messages are sent first, the result is not sent',
   const ends = [['plain', 1000, ''], ['other', 4001, 'moved'], ['wrong', 1011, '']] as const
   for (const [word, code, reason] of ends) {
     const client = await connectAndSend(t, server.url('/'), word)
-    t.same(await client.closed, { code, reason })
-    t.same(client.received, ['bye'])
+    t.strictSame(await client.closed, { code, reason })
+    t.strictSame(client.received, ['bye'])
   }
   await until(() => reasons.length === 3)
-  t.same(reasons, ['normal', 'normal', 'error'])
+  t.strictSame(reasons, ['normal', 'normal', 'error'])
 })
 
 /** A client that does not read, the server's side of its connection, and how that has ended. */
@@ -94,8 +94,8 @@ void t.test('with slowPeer: wait, ws.send is bounded; after the end it is false'
   for (; ws.send('x'.repeat(100_000)) && sent < 1000; sent++) await nextTurn()
   t.ok(sent < 1000, `${sent} messages were taken`)
   await until(() => reasons.length > 0)
-  t.same(reasons, [1013])
-  t.same([ws.send('x'), await ws.drained(), ws.close()], [false, false, undefined])
+  t.strictSame(reasons, [1013])
+  t.strictSame([ws.send('x'), await ws.drained(), ws.close()], [false, false, undefined])
 })
 
 void t.test('ws.drained resolves when the client has read', async (t) => {
@@ -107,10 +107,10 @@ void t.test('ws.drained resolves when the client has read', async (t) => {
   const drained: boolean[] = []
   void ws.drained().then((value) => drained.push(value))
   await turns()
-  t.same(drained, [])
+  t.strictSame(drained, [])
   client.socket.resume()
   await until(() => drained.length > 0)
-  t.same(drained, [true])
+  t.strictSame(drained, [true])
   t.ok(ws.bufferedBytes <= 128 * 1024)
 })
 
@@ -144,7 +144,7 @@ void t.test('ws.drained is false when the socket was closed in its time limit', 
   const client = await openRaw(t, server.port, { allowHalfOpen: true })
   client.write(text('go')).socket.pause().end()
   await ended
-  t.same(drained, [false, false])
+  t.strictSame(drained, [false, false])
 })
 
 void t.test('ws.broadcast and ws.publish reach all other connections', async (t) => {
@@ -160,7 +160,7 @@ void t.test('ws.broadcast and ws.publish reach all other connections', async (t)
   const [one, other] = [await connect(t, server.url('/')), await connect(t, server.url('/'))]
   await Promise.all([one.next(), other.next()])
   one.send('go')
-  t.same([await other.next(), await other.next(), await other.next()], ['hello', 'all', 'an info'])
+  t.strictSame([await other.next(), await other.next(), await other.next()], ['hello', 'all', 'an info'])
   t.equal(await one.next(), 'all')
 })
 
@@ -174,9 +174,9 @@ void t.test('ref.close ends a connection after the call has returned', async (t)
   const client = await connect(t, server.url('/'))
   await client.next()
   events.push(refs[0]?.close(4003, 'kicked'))
-  t.same(await client.closed, { code: 4003, reason: 'kicked' })
+  t.strictSame(await client.closed, { code: 4003, reason: 'kicked' })
   await until(() => events.length === 2)
-  t.same(events, [true, 'normal'])
+  t.strictSame(events, [true, 'normal'])
   await until(() => refs[0]?.close() === false)
   t.throws(() => refs[0]?.close(1005), { code: 'FST_WEBSOCK_UNSENDABLE' })
 })
@@ -233,11 +233,11 @@ void t.test('the first task after a FIN is aborted, and can send; not after a cl
   const open = await connectRaw(t, server.port)
   open.write(handshake('/')).write(text('go')).socket.end()
   await open.ended
-  t.same(wire(open), ['text ready', 'text answer'])
+  t.strictSame(wire(open), ['text ready', 'text answer'])
   const closing = (await connectRaw(t, server.port)).write(handshake('/'))
     .write(Buffer.concat([text('go'), closeFrame(1000)]))
   await closing.ended
-  t.same(wire(closing), ['text ready', 'close 1000'])
+  t.strictSame(wire(closing), ['text ready', 'close 1000'])
   await until(() => answers.length === 4)
-  t.same(answers, [true, true, true, false])
+  t.strictSame(answers, [true, true, true, false])
 })

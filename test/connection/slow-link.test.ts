@@ -51,16 +51,16 @@ for (const slowPeer of ['close', 'drop', 'wait'] as const) {
       const url = await serveSlowly(t, app)
       const open = (path: string): Promise<Client> => connect(t, url(path))
       const [one, list, stream] = [await open('/one'), await open('/list'), await open('/stream')]
-      t.same(await one.next(), BYTES, 'one large message')
-      t.same(await receiveAll(list), BYTES, 'a list')
-      t.same(await receiveAll(stream), BYTES, 'a stream')
+      t.strictSame(await one.next(), BYTES, 'one large message')
+      t.strictSame(await receiveAll(list), BYTES, 'a list')
+      t.strictSame(await receiveAll(stream), BYTES, 'a stream')
       // A busy client may need longer to compress a message than it may be idle.
       const perMessageDeflate = { threshold: BYTES.length + 1 }
       const upload = await connect(t, url('/upload'), { perMessageDeflate })
       const last = await open('/last')
       t.equal(await upload.ask(BYTES), '1500000', 'an upload')
-      t.same(await receiveAll(last), BYTES, 'the last messages before our close')
-      t.same(await last.closed, { code: 4000, reason: '' })
+      t.strictSame(await receiveAll(last), BYTES, 'the last messages before our close')
+      t.strictSame(await last.closed, { code: 4000, reason: '' })
       for (let n = 0; n < 100; n++) t.equal(await list.next(), 'tick', 'who receives is not idle')
     })
   }
@@ -77,7 +77,7 @@ void t.test('who takes nothing is ended, whatever slowPeer', { buffered: true },
     const end = new Promise<TerminateReason>((resolve) => { ended = resolve })
     const client = await connect(t, (await serveSlowly(t, app))('/'))
     client.socket.pause()
-    t.same(await end, { type: 'timeout' }, slowPeer)
+    t.strictSame(await end, { type: 'timeout' }, slowPeer)
   }
 })
 
@@ -127,7 +127,7 @@ void t.test('init may send to a peer that takes 1.4 MB at once', { buffered: tru
   raw.write(handshake('/'))
   await raw.until(({ size }) => size > 10 * bytes.length + 100)
   t.equal(raw.frames().at(-1)?.payload.toString(), 'end')
-  t.same(logs, [])
+  t.strictSame(logs, [])
 })
 
 const name = 'after a FIN a peer has closeTimeoutMs, however much the handler still sends'
@@ -147,6 +147,6 @@ void t.test(name, { buffered: true }, async (t) => {
   raw.socket.end()
   await raw.ended
   await app.close()
-  t.same(logs, [], 'the callback could send no more within terminateTimeoutMs')
+  t.strictSame(logs, [], 'the callback could send no more within terminateTimeoutMs')
   t.ok(raw.size > 10_000, 'it has sent something')
 })

@@ -114,7 +114,7 @@ void t.test('wait: it ends at once when its peer leaves or the server closes', a
     if (how === 'peer') raw.socket.resetAndDestroy()
     await server.app.close()
     t.match(server.ends.at(-1)?.reason.type, how === 'peer' ? /remote|shutdown/ : 'shutdown')
-    t.same(server.logs, [], 'no callback exceeded its time')
+    t.strictSame(server.logs, [], 'no callback exceeded its time')
   }
 })
 
@@ -134,7 +134,7 @@ void t.test('wait: the mailbox goes on also when the last frame was a pong', asy
     await raw.until((client) => client.frames().at(-1)?.payload.toString() === `two ${round}`)
   }
   const texts = raw.frames().filter(({ opcode }) => opcode === 1)
-  t.same(texts.map(({ payload }) => payload.length), [much.length, 3, 5, much.length, 3, 5])
+  t.strictSame(texts.map(({ payload }) => payload.length), [much.length, 3, 5, much.length, 3, 5])
   t.equal(raw.frames().filter(({ opcode }) => opcode === 10).length, 1800)
 })
 
@@ -161,11 +161,11 @@ for (const slowPeer of ['wait', 'drop'] as const) {
     const counts = server.app.websock.stats().routes['/']
     t.match(counts, { messagesDropped: 1, infosDropped: 0 })
     const warnings = slowPeer === 'wait' ? ['the mailbox is full: messages are dropped'] : []
-    t.same(server.logs.map(({ msg }) => msg), warnings)
+    t.strictSame(server.logs.map(({ msg }) => msg), warnings)
     slow.socket.resume()
     await slow.until(() => slow.frames().length === sent)
     const numbers = slow.frames().slice(1).map(({ payload }) => Number.parseInt(`${payload}`))
-    t.same(numbers, Array.from({ length: sent - 1 }, (_none, n) => n), 'all but the dropped one')
+    t.strictSame(numbers, Array.from({ length: sent - 1 }, (_none, n) => n), 'all but the dropped one')
     await broadcast()
     await slow.until(() => slow.frames().length === sent)
   })

@@ -30,8 +30,8 @@ void t.test('a task runs beside the mailbox, is aborted by the end, and ends fir
   t.equal(await client.ask('ping'), 'pong', 'messages are handled while the task runs')
   client.socket.close(1000)
   await until(() => events.length === 3)
-  t.same(events, ['task', 'task ends', 'remote'])
-  t.same(server.logs, [], 'the abort of a task is not logged as a failure')
+  t.strictSame(events, ['task', 'task ends', 'remote'])
+  t.strictSame(server.logs, [], 'the abort of a task is not logged as a failure')
 })
 
 void t.test('a task that fails, at once or later, ends the connection with 1011', async (t) => {
@@ -47,7 +47,7 @@ void t.test('a task that fails, at once or later, ends the connection with 1011'
   await server.until('ends', 2)
   t.match(server.ends, [{ reason: { type: 'error' } }, { reason: { type: 'error' } }])
   const lines = server.logs.map(({ callback, err }) => [callback, err?.message])
-  t.same(lines, [['ws.run', 'at once'], ['ws.run', 'later']])
+  t.strictSame(lines, [['ws.run', 'at once'], ['ws.run', 'later']])
 })
 
 /** Rejects with an error of its own when the signal is aborted, as many libraries do. */
@@ -79,7 +79,7 @@ void t.test('a task can be cancelled, and whatever error it ends with is no fail
   second.socket.terminate()
   await until(() => ended === 2)
   await server.app.close()
-  t.same([server.logs, warnings], [[], []], 'nor is a signal with many listeners')
+  t.strictSame([server.logs, warnings], [[], []], 'nor is a signal with many listeners')
 })
 
 void t.test('app.close() lets a task finish, and ends one that lives on', async (t) => {
@@ -103,7 +103,7 @@ void t.test('app.close() lets a task finish, and ends one that lives on', async 
   t.equal(await clients[0]?.next(), 'the end')
   t.equal((await clients[0]?.closed)?.code, 1012)
   await closing
-  t.same(server.logs, [])
+  t.strictSame(server.logs, [])
 })
 
 void t.test('one connection has at most `maxTasks` tasks at a time', async (t) => {
@@ -169,7 +169,7 @@ void t.test('what a task sends at once follows the result of its callback', asyn
         }
       }
     }
-    t.same(received, expected, kind)
+    t.strictSame(received, expected, kind)
     client.socket.terminate()
   }
 })
@@ -207,7 +207,7 @@ void t.test('with `taskOverflow: \'wait\'` messages wait for the end of a task',
   await client.closed
   gates[6]?.open()
   await until(() => started.length === 10, 'the message before the close is handled, too')
-  t.same(server.logs, [])
+  t.strictSame(server.logs, [])
 })
 
 void t.test('one connection has at most `maxSubscriptions`, and as many kept topics', async (t) => {
@@ -249,7 +249,7 @@ void t.test('a task answers after a FIN; one that never ends is logged', async (
   const client = (await openRaw(t, server.port)).write(text('go'))
   client.socket.end()
   await client.ended
-  t.same(wire(client), ['text answer'])
+  t.strictSame(wire(client), ['text answer'])
   t.equal(server.ends.length, 1, 'terminate is called')
   t.match(server.logs, [{ callback: 'a task of ws.run', err: { message: /ws\.signal/ } }])
 })
@@ -265,5 +265,5 @@ void t.test('a broadcast behind much that a task has sent reaches its client', a
     }
   }, { slowPeer: 'wait', maxBufferedBytes: 1000 })
   const client = await connectAndSend(t, server.url('/'), 'go')
-  t.same([String(await client.next()).length, await client.next()], [2000, 'behind it'])
+  t.strictSame([String(await client.next()).length, await client.next()], [2000, 'behind it'])
 })

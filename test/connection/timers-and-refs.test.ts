@@ -31,7 +31,7 @@ void t.test('a timer\'s info arrives once, an interval\'s until it is cancelled'
   const client = await connect(t, server.url('/'))
   const received = []
   while (received.at(-1) !== 'end') received.push(await client.next())
-  t.same(received.filter((one) => one !== 'after'), ['tick 1', 'tick 2', 'tick 3', 'end'])
+  t.strictSame(received.filter((one) => one !== 'after'), ['tick 1', 'tick 2', 'tick 3', 'end'])
   t.equal(received.length, 5)
 })
 
@@ -61,7 +61,7 @@ void t.test('an interval has at most one waiting tick, also with a slow handler'
   ref.post('last')
   released.open()
   t.match(await client.closed, { code: 4000 })
-  t.same(handled.sort(), ['one', 'one', 'two'], 'one was handled first, and one of each waited')
+  t.strictSame(handled.sort(), ['one', 'one', 'two'], 'one was handled first, and one of each waited')
 })
 
 void t.test('an invalid delay, time, code or reason fails the callback by name', async (t) => {
@@ -131,7 +131,7 @@ void t.test('timers end with the connection, and no timer starts after it', asyn
   })
   t.equal((await endAfter(t, server.url('/'), 'stop')).code, 1000)
   t.equal(await (await connect(t, server.url('/?clock'))).next(), 'now')
-  t.same(calls, [false, false])
+  t.strictSame(calls, [false, false])
   late?.cancel()
 })
 
@@ -142,7 +142,7 @@ void t.test('no timer keeps the process alive', async (t) => {
   })
   t.teardown(() => child.kill())
   const output = text(child.stdout)
-  t.same(await once(child, 'close'), [0, null])
+  t.strictSame(await once(child, 'close'), [0, null])
   t.equal(await output, 'the timers run\n')
 })
 
@@ -158,13 +158,13 @@ void t.test('a ref reaches its connection from anywhere, until its end', async (
   const [first, second] = [String(await one.next()), String(await two.next())]
   t.not(first, second)
   one.send(second)
-  t.same([await one.next(), await two.next()], ['true', `from ${first}`])
+  t.strictSame([await one.next(), await two.next()], ['true', `from ${first}`])
   const { websock } = server.app
   const { post } = refs[0] as WebsocketRef
   t.equal(JSON.stringify({ ref: refs[0] }), JSON.stringify({ ref: first }))
   const restored = websock.ref(JSON.parse(JSON.stringify(refs[0])) as string)
-  t.same([post('without its object'), restored.post('restored')], [true, true])
-  t.same([await one.next(), await one.next()], ['without its object', 'restored'])
+  t.strictSame([post('without its object'), restored.post('restored')], [true, true])
+  t.strictSame([await one.next(), await one.next()], ['without its object', 'restored'])
   one.close()
   await one.closed
   t.equal(await two.ask(first), 'false', 'a ref of an ended connection returns false')
@@ -187,7 +187,7 @@ void t.test('closeAt ends the connection at that time', async (t) => {
       ws.closeAt(new Date(at), 4403, 'expired')
     }
   })
-  t.same(await endAfter(t, server.url('/'), 'begin'), { code: 4403, reason: 'expired' })
+  t.strictSame(await endAfter(t, server.url('/'), 'begin'), { code: 4403, reason: 'expired' })
   t.ok(Date.now() >= at)
   t.match(server.ends, [{ reason: { type: 'normal' } }])
 })
@@ -203,7 +203,7 @@ void t.test('no message is handled after that time, also when messages wait', as
     const client = await connect(t, server.url('/'))
     for (let n = 0; n < 10; n++) client.send(`${n}`)
     t.equal((await client.closed).code, 1000)
-    t.same(server.calls, ['init', 'in 0'])
+    t.strictSame(server.calls, ['init', 'in 0'])
   }
 })
 

@@ -31,7 +31,7 @@ void t.test('CVE-2022-39386: a malformed frame closes 1002', async (t) => {
       together.write(Buffer.concat([Buffer.from(handshake(path)), bytes]))
       const apart = (await openRaw(t, server.port, { path })).write(bytes)
       for (const raw of [together, apart]) {
-        t.same(await wireUntilClose(raw), ['close 1002'], `${path} ${bytes.toString('hex')}`)
+        t.strictSame(await wireUntilClose(raw), ['close 1002'], `${path} ${bytes.toString('hex')}`)
         raw.socket.destroy()
       }
       t.ok(await isServed(bystander))

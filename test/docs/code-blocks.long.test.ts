@@ -77,12 +77,12 @@ void t.test('each block has a language that is checked, or that is not code', as
     }
   }
   const keys = blocks.map(keyOf)
-  t.same([...ELSEWHERE.keys()].filter((key) => !keys.includes(key)), [], 'blocks that are gone')
+  t.strictSame([...ELSEWHERE.keys()].filter((key) => !keys.includes(key)), [], 'blocks that are gone')
 })
 
 void t.test('each block of TypeScript or JavaScript compiles', async (t) => {
   t.ok(modules.length >= 20, `${modules.length} blocks are found`)
-  for (const block of modules) t.same(errorsOf(pathOf(block)), [], `${block.page}:${block.line}`)
+  for (const block of modules) t.strictSame(errorsOf(pathOf(block)), [], `${block.page}:${block.line}`)
 })
 
 void t.test('each shown example is the named file', async (t) => {

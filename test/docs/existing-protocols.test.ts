@@ -19,7 +19,7 @@ const USES: Readonly<Record<string, (t: Test, open: Open) => Promise<void>>> = {
   'Messages are arrays': async (t, open) => {
     const client = await open()
     client.send([5, 'a'])
-    t.same(await client.askJson([2, 'b', {}]), [3, 'b', {}])
+    t.strictSame(await client.askJson([2, 'b', {}]), [3, 'b', {}])
   },
   'A first message within 3 s, then heartbeats': async (t, open) => {
     const [silent, polite] = [await open(), await open()]
@@ -32,18 +32,18 @@ const USES: Readonly<Record<string, (t: Test, open: Open) => Promise<void>>> = {
     client.send([2, 'a', 'Boot', {}])
     const [, ref, action] = await client.nextJson<unknown[]>()
     t.equal(action, 'Reset')
-    t.same(await client.askJson([3, ref, 'done']), [3, 'a', 'done'])
+    t.strictSame(await client.askJson([3, ref, 'done']), [3, 'a', 'done'])
   },
   'Answers out of order': async (t, open) => {
     const client = await open()
     for (const word of ['slow', 'fast']) client.send(word)
-    t.same([await client.next(), await client.next()], ['fast', 'slow'])
+    t.strictSame([await client.next(), await client.next()], ['fast', 'slow'])
   },
   'Two encodings on one URL': async (t, open) => {
     const messages = { 'rpc.json': '{"id":5}', 'rpc.msgpack': Buffer.from('81a2696405', 'hex') }
     for (const [protocol, message] of Object.entries(messages)) {
       const client = await open(protocol)
-      t.same(await client.ask(message), message)
+      t.strictSame(await client.ask(message), message)
     }
   },
   'A library that serves streams': async (t, open) => {
@@ -57,7 +57,7 @@ const USES: Readonly<Record<string, (t: Test, open: Open) => Promise<void>>> = {
   },
   'A library that takes callbacks': async (t, open) => {
     const client = await open('graphql-transport-ws')
-    t.same(await client.askJson({ type: 'connection_init' }), { type: 'connection_ack' })
+    t.strictSame(await client.askJson({ type: 'connection_init' }), { type: 'connection_ack' })
     client.send({ type: 'subscribe', id: '1', payload: { query: '{ hello }' } })
     t.match(await client.nextJson(), { type: 'next', payload: { data: { hello: 'world' } } })
   }
@@ -68,7 +68,7 @@ const fragment = readFileSync(join(__dirname, 'fragments/route.txt'), 'utf8')
 const sections = [...page.matchAll(/^## (.+)$[^]*?^```ts route\n([^]*?)^```$/gm)]
 
 void t.test('each heading has a route', async (t) => {
-  t.same(sections.map(([, heading]) => heading), Object.keys(USES))
+  t.strictSame(sections.map(([, heading]) => heading), Object.keys(USES))
 })
 
 for (const [, heading = '', text = ''] of sections) {
@@ -83,6 +83,6 @@ for (const [, heading = '', text = ''] of sections) {
     const server = await listen(app)
     await USES[heading]?.(t, (...protocols) => connect(t, server.url('/'), { protocols }))
     await app.close()
-    t.same(logs, [])
+    t.strictSame(logs, [])
   })
 }

@@ -96,7 +96,7 @@ for (const proxy of PROXIES) {
       apps[i] = await start(ports[i])
     }
     await until(() => open.size === CLIENTS, 'all clients are connected')
-    t.same([...seen], [1012])
+    t.strictSame([...seen], [1012])
   })
 }
 
@@ -160,8 +160,8 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) {
       for (const each of [main.pid as number, first, third]) process.kill(each, signal)
     }
     t.equal(pids.size, 3)
-    t.same(await exited, [0, null])
+    t.strictSame(await exited, [0, null])
     const codes = await Promise.all(clients.map(async ({ closed }) => (await closed).code))
-    t.same(codes, Array(20).fill(1012))
+    t.strictSame(codes, Array(20).fill(1012))
   })
 }

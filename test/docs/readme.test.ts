@@ -47,8 +47,8 @@ void t.test('the chat of the README misses nothing, and has a console', async (t
   await join(Number(new URL(url).port), 'two', bob)
   proxy.isClosed = false
   await client.request({ event: '', text: 'three' }, { retry: true })
-  t.same(ann, ['one', 'two', 'three'])
-  t.same(bob.slice(0, 2), ['one', 'two'])
+  t.strictSame(ann, ['one', 'two', 'three'])
+  t.strictSame(bob.slice(0, 2), ['one', 'two'])
 })
 
 void t.test('with the recipe its chat misses and loses nothing', { skip }, async (t) => {

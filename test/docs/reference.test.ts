@@ -30,13 +30,13 @@ void t.test('docs/errors.md has each error code with its status, and no other', 
     t.equal(error.code, name)
     return `${name} ${error.statusCode}`
   })
-  t.same(documented.sort(), defined.sort())
+  t.strictSame(documented.sort(), defined.sort())
 })
 
 void t.test('docs/errors.md has each close code by its name, and no other', async (t) => {
   const documented = tableUnder('Close codes', readPage('docs/errors.md'))
     .map(([name, code]) => [name?.replaceAll('`', ''), Number(code)])
-  t.same(documented, Object.entries(closeCodes))
+  t.strictSame(documented, Object.entries(closeCodes))
 })
 
 void t.test('docs/cheatsheet.md has below 1 500 words, and each callback and call', (t) => {
@@ -74,15 +74,15 @@ void t.test('the comment of each option has its default and its bounds', (t) => 
   } as Readonly<Record<string, readonly [Rule, unknown?]>>
   const described = ['WebsocketOptions', 'WebsockOptions']
     .flatMap((name) => readOptions('src/server/options/options.ts', name))
-  t.same(described.map(({ name }) => name.replaceAll('`', '')).sort(), Object.keys(tables).sort())
+  t.strictSame(described.map(({ name }) => name.replaceAll('`', '')).sort(), Object.keys(tables).sort())
   for (const { name, byDefault, effect } of described) {
     const [rule, value] = tables[name.replaceAll('`', '')] ?? []
     if (value === undefined) t.match(byDefault, /^(JSON|unlimited|off|all|none|as)\b/, name)
-    else t.same(valueOf(byDefault), value, name)
+    else t.strictSame(valueOf(byDefault), value, name)
     const [, min, max] = /^an integer from (\d+) to (\d+)$/.exec(rule?.words ?? '') ?? []
     const bounds = [...effect.matchAll(BOUNDS)]
     if (min === undefined) continue
-    t.same(bounds.map(([, from = '', to = '']) => [valueOf(from), valueOf(to)]),
+    t.strictSame(bounds.map(([, from = '', to = '']) => [valueOf(from), valueOf(to)]),
       [[Number(min), Number(max)]], `${name}: ${effect}`)
   }
   t.end()
@@ -102,7 +102,7 @@ void t.test('each sentence stands on one page, and a default that it names is ri
       owners.set(line, page)
     }
     for (const [mention, name = '', value = ''] of text.matchAll(NAMED_DEFAULT)) {
-      if (name in options) t.same(valueOf(value), options[name]?.[1], `${page}: ${mention}`)
+      if (name in options) t.strictSame(valueOf(value), options[name]?.[1], `${page}: ${mention}`)
     }
   }
   t.end()
@@ -160,7 +160,7 @@ void t.test('docs/security.md has the first figures of test/hostile/results.md',
   const rows = tableUnder('Tested against', readPage('docs/security.md'))
   const measured = firstTable(readPage('test/hostile/results.md'))
   t.ok(rows.length > 6)
-  for (const row of rows) t.same(row, measured.find(([name]) => name === row[0]))
+  for (const row of rows) t.strictSame(row, measured.find(([name]) => name === row[0]))
 })
 
 void t.test('each log line has one row, and its text is in src/', async (t) => {
@@ -214,7 +214,7 @@ void t.test('docs/observing.md has each metric with its labels, and no other', (
     })))
   const byName = (one: { name?: unknown }, other: { name?: unknown }): number =>
     String(one.name) < String(other.name) ? -1 : 1
-  t.same(
+  t.strictSame(
     rows.sort(byName),
     METRICS.map(({ name, type, labels }) => ({ name, type, labels: [...labels] })).sort(byName)
   )
@@ -224,7 +224,7 @@ void t.test('docs/observing.md has each metric with its labels, and no other', (
 void t.test('docs/observing.md has each channel, and no other', (t) => {
   const rows = [...OBSERVING.matchAll(/^\| `(fastify-websock:[\w:]+)` \|/gm)]
     .map(([, name]) => name)
-  t.same(rows.sort(), Object.values(channels).map(({ name }) => name).sort())
+  t.strictSame(rows.sort(), Object.values(channels).map(({ name }) => name).sort())
   t.match(OBSERVING, /tracingChannel\('fastify-websock:callback'\)/)
   t.end()
 })
@@ -233,7 +233,7 @@ void t.test('docs/observing.md has each field, and no other', (t) => {
   const table = OBSERVING.slice(OBSERVING.indexOf('## One log line'))
   const rows = [...table.matchAll(/^\| (`\w+`(?:, `\w+`)*) \|/gm)]
     .flatMap(([, names = '']) => names.replaceAll('`', '').split(', '))
-  t.same(rows, CONNECTION_LOG_FIELDS)
+  t.strictSame(rows, CONNECTION_LOG_FIELDS)
   t.end()
 })
 
@@ -250,14 +250,14 @@ void t.test('package.json, package-lock.json and CHANGELOG.md have one version',
   const lock = JSON.parse(readPage('package-lock.json')) as Manifest
   const [, newest] = /^## (\S+)/m.exec(readPage('CHANGELOG.md')) ?? []
   const { version, peerDependencies } = manifest
-  t.same([lock.version, lock.packages['']?.version, newest], [version, version, version])
-  t.same(lock.packages['']?.peerDependencies, peerDependencies)
+  t.strictSame([lock.version, lock.packages['']?.version, newest], [version, version, version])
+  t.strictSame(lock.packages['']?.peerDependencies, peerDependencies)
 })
 
 void t.test('the packed file has the name that the pages install', async (t) => {
   for (const page of ['README.md', 'docs/tutorial.md']) {
     const names = readPage(page).match(/fastify-websock-[\w.-]+\.tgz/g)
-    t.same(names, [`fastify-websock-${manifest.version}.tgz`], page)
+    t.strictSame(names, [`fastify-websock-${manifest.version}.tgz`], page)
   }
 })
 

@@ -30,12 +30,12 @@ void t.test('the tutorial works, command by command', async (t) => {
   const cwd = await mkdtemp(join(tmpdir(), 'websock-tutorial-'))
   t.teardown(() => rm(cwd, { recursive: true, force: true }))
   const files = [...page.matchAll(/^```(?:ts|json) \[(.+)\]\n([^]*?)\n```$/gm)]
-  t.same(files.map(([, name]) => name), [
+  t.strictSame(files.map(([, name]) => name), [
     'tsconfig.json', 'chat.ts', 'app.ts', 'server.ts', 'chat.test.ts', 'talk.ts'
   ])
   const commands = [...page.matchAll(/^```sh\n([^]*?)\n```$/gm)].map(([, text = '']) => text)
   const [create = '', start = '', test = '', talk = '', first = '', second = '', ...rest] = commands
-  t.same(rest, [], 'each block of commands is run here')
+  t.strictSame(rest, [], 'each block of commands is run here')
 
   await run(cwd, create.replaceAll(/^npm install .*$/gm, ''))
   for (const [, names = ''] of create.matchAll(/^npm install (?:--save-dev )?([^#\n]*)/gm)) {
@@ -77,14 +77,14 @@ void t.test('the tutorial works, command by command', async (t) => {
       ann.send({ event: 'list' })
       nicks = (await ann.nextJson<{ nicks: string[] }>()).nicks
     }
-    t.same(nicks, ['ann', 'bob'])
+    t.strictSame(nicks, ['ann', 'bob'])
     // A message may be lost until the other node has subscribed at the broker.
     let heard: unknown
     while (heard === undefined) {
       ann.send({ event: 'say', text: 'hello' })
       heard = await bob.nextJson(500).catch(() => undefined)
     }
-    t.same(heard, { event: 'said', from: 'ann', text: 'hello' })
+    t.strictSame(heard, { event: 'said', from: 'ann', text: 'hello' })
   })
 })
 

@@ -64,7 +64,7 @@ for (const server of ['redis-server', 'nats-server']) {
     proxy.bytesPerMs = 3000
     await Promise.all(Array.from({ length: 32 }, () =>
       node.engine.publish('topic', new Uint8Array(MIB))))
-    t.same(node.turns, ['up'])
+    t.strictSame(node.turns, ['up'])
   })
 }
 

@@ -37,13 +37,13 @@ void t.test('an engine leaves its connection to NATS as it was', { skip }, async
   await Promise.all([hasty.engine.start(hasty), hasty.stop()])
   connection.publish('mine', 'still')
   await connection.flush()
-  t.same(heard, ['still'])
+  t.strictSame(heard, ['still'])
   t.notOk(connection.isClosed())
   // Internals, because the client does not show its status listeners and subscriptions.
   const { protocol: { listeners, subscriptions } } = connection as unknown as {
     protocol: { listeners: unknown[], subscriptions: { size(): number } }
   }
-  t.same([listeners.length, subscriptions.size()], [0, 1])
+  t.strictSame([listeners.length, subscriptions.size()], [0, 1])
 })
 
 void t.test('over NATS, an engine that starts too early is up later', { skip }, async (t) => {
@@ -56,11 +56,11 @@ void t.test('over NATS, an engine that starts too early is up later', { skip }, 
   t.teardown(() => node.stop())
   await node.engine.start(node)
   await t.rejects(node.publish('topic', 1), DOWN)
-  t.same(node.turns, [])
+  t.strictSame(node.turns, [])
   await broker.start()
   await node.isUp()
   await node.publish('topic', 1)
-  t.same(node.turns, ['up'])
+  t.strictSame(node.turns, ['up'])
 })
 
 void t.test('over NATS, an engine is down when its client gives up', { skip }, async (t) => {
@@ -77,7 +77,7 @@ void t.test('over NATS, an engine is down when its client gives up', { skip }, a
   await impatient.closed()
   for (const node of nodes) {
     await node.until(() => node.turns.length > 1, 'down')
-    t.same(node.turns, ['up', 'down'])
+    t.strictSame(node.turns, ['up', 'down'])
     await t.rejects(node.publish('topic', 1), DOWN)
   }
 })
@@ -102,7 +102,7 @@ void t.test('over NATS, engines with another prefix are separate', { skip }, asy
   await apart.publish('room 5', 2)
   await apart.publish('日'.repeat(1040), 3)
   await connection.flush()
-  t.same([node.numbers, apart.numbers], [[1], [2]])
+  t.strictSame([node.numbers, apart.numbers], [[1], [2]])
   const hashed = /^apart\.from\.sha256\.[0-9a-f]{64}$/
   t.match(subjects, ['websock.room%205', 'apart.from.room%205', hashed])
 })
@@ -147,7 +147,7 @@ void t.test('over NATS, topics beyond `max_subscriptions` are not ready', { skip
   t.equal(await websock.subscriptionReady('four'), true)
   await until(() => gaps.length > 0, 'a gap')
   await ready(node)
-  t.same(gaps, ['four'])
+  t.strictSame(gaps, ['four'])
   const heard: unknown[] = []
   websock.subscribe('four', { handleInfo: (info) => { heard.push(info) } })
   other.app.websock.publish('four', 'heard')
@@ -198,7 +198,7 @@ void t.test('a move in lame duck mode of NATS is down, then up', { skip }, async
   await node.isUp(1)
   await node.subscribe('topic')
   await publishUntilHeard(staying, node, 2)
-  t.same([node.turns, staying.turns], [['up', 'down', 'up'], ['up']])
+  t.strictSame([node.turns, staying.turns], [['up', 'down', 'up'], ['up']])
 })
 
 void t.test('with `noEcho` of NATS, nodes get publications of each other', { skip }, async (t) => {
@@ -210,8 +210,8 @@ void t.test('with `noEcho` of NATS, nodes get publications of each other', { ski
   for (const node of nodes) await node.subscribe('topic')
   for (const [i, node] of nodes.entries()) await node.publish('topic', i)
   for (const node of nodes) await node.receives(1)
-  t.same(nodes.map(({ numbers }) => numbers), [[1], [0]])
-  t.same(nodes.map(({ turns }) => turns), [['up'], ['up']])
+  t.strictSame(nodes.map(({ numbers }) => numbers), [[1], [0]])
+  t.strictSame(nodes.map(({ turns }) => turns), [['up'], ['up']])
 })
 
 /** How long a subscription needs from one server to the other. */

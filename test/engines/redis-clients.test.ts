@@ -28,10 +28,10 @@ for (const kind of REDIS_CLIENTS.filter(({ name }) => LONG || name.endsWith('6')
       const node = await startEngine(t, redisEngine(client))
       await node.subscribe('topic')
       t.equal(await admin.countOthers(), 3)
-      t.same(countListeners(client), before)
+      t.strictSame(countListeners(client), before)
       await node.stop()
       await admin.until(() => admin.countOthers(), (count) => count === 1)
-      t.same(countListeners(client), before)
+      t.strictSame(countListeners(client), before)
       t.equal(await (client as { ping(): Promise<string> }).ping(), 'PONG')
     })
 
@@ -43,7 +43,7 @@ for (const kind of REDIS_CLIENTS.filter(({ name }) => LONG || name.endsWith('6')
       await broker.start()
       await node.isUp()
       await node.publish('topic', 1)
-      t.same(node.turns, ['down', 'up'])
+      t.strictSame(node.turns, ['down', 'up'])
     })
 
     await t.test('is down while a changed password is refused, and then up', async (t) => {
@@ -68,11 +68,11 @@ for (const kind of REDIS_CLIENTS.filter(({ name }) => LONG || name.endsWith('6')
         const channels = async (): Promise<string[]> =>
           (await admin.ask<string[]>('PUBSUB', sharded ? 'SHARDCHANNELS' : 'CHANNELS')).sort()
         await node.subscribe('old', 'both')
-        t.same(await channels(), ['websock:both', 'websock:old'])
+        t.strictSame(await channels(), ['websock:both', 'websock:old'])
         await admin.ask('CLIENT', 'KILL', 'TYPE', 'pubsub')
         await node.isUp(1)
         await node.subscribe('both', 'new')
-        t.same(await channels(), ['websock:both', 'websock:new'])
+        t.strictSame(await channels(), ['websock:both', 'websock:new'])
       })
     }
 
@@ -107,10 +107,10 @@ for (const kind of REDIS_CLIENTS.filter(({ name }) => LONG || name.endsWith('6')
         for (const [i, node] of [...publishers, apart].entries()) await node.publish('topic', i)
         for (const node of all) {
           await node.receives(2)
-          t.same([node.topics, node.numbers], [['topic', 'topic'], [0, 1]])
+          t.strictSame([node.topics, node.numbers], [['topic', 'topic'], [0, 1]])
         }
         await apart.receives(1)
-        t.same(apart.numbers, [2])
+        t.strictSame(apart.numbers, [2])
       }
     })
   })
@@ -177,6 +177,6 @@ void t.test('a client of an unsupported version is down, with the reason', async
     const node = await startEngine(t, redisEngine(client), 'down')
     t.match(node.reasons[0], { message })
     await node.stop()
-    t.same(node.turns, ['down'])
+    t.strictSame(node.turns, ['down'])
   }
 })

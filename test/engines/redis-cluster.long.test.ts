@@ -19,7 +19,7 @@ void t.test('a cluster or sentinel that cannot be found is reported as down, wit
   const clients = Object.entries({ ...CLUSTER_CLIENTS, ...SENTINEL_CLIENTS })
   await Promise.all(clients.map(async ([name, create]) => {
     const node = await startEngine(t, redisEngine(create([port])), 'down')
-    t.same(node.turns, ['down'], name)
+    t.strictSame(node.turns, ['down'], name)
     t.ok(node.reasons[0], name)
     await node.stop()
   }))

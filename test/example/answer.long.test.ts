@@ -43,7 +43,7 @@ void t.test('an answer is written without its reader, and only once', async (t) 
     for (const text of texts) t.match(await again.nextJson(), { event: 'text', text })
     t.match(await again.nextJson(), { event: 'end', failed: false })
   }
-  t.same(asked, ['count'])
+  t.strictSame(asked, ['count'])
 })
 
 void t.test('a model that fails ends the answer, and nothing else', async (t) => {
@@ -76,7 +76,7 @@ void t.test('the model asks first: the page is reloaded, and another one answers
   await page.waitForSelector('#state[data-state=closed]')
   t.equal(await page.textContent('#text'), 'Three files. Gone.')
   t.notOk(await page.isVisible('#confirm'))
-  t.same(server.logs, [])
+  t.strictSame(server.logs, [])
 })
 
 void t.test('a server that closes does not wait for a decision', async (t) => {
@@ -138,5 +138,5 @@ void t.test('the page has the whole text after reloads, cuts and restarts', {
   await page.reload()
   await page.waitForSelector('#state[data-state=closed]')
   t.equal(await page.textContent('#text'), written.join(''), 'it is stored')
-  t.same(asked, ['Will it survive?'])
+  t.strictSame(asked, ['Will it survive?'])
 })

@@ -83,13 +83,13 @@ void t.test('the echo returns each message unchanged', async (t) => {
 void t.test('the chat sends messages, joins and leaves to everybody in the room', async (t) => {
   const server = await example
   const ann = await connect(t, server.ws('/ws/chat/lobby?nick=ann'))
-  t.same(await ann.nextJson(), { event: 'here', nicks: ['ann'] })
+  t.strictSame(await ann.nextJson(), { event: 'here', nicks: ['ann'] })
   t.match(await ann.nextJson(), { event: 'joined', nick: 'ann', at: Number })
   const elsewhere = await connect(t, server.ws('/ws/chat/attic?nick=eve'))
-  t.same(await elsewhere.nextJson(), { event: 'here', nicks: ['eve'] })
+  t.strictSame(await elsewhere.nextJson(), { event: 'here', nicks: ['eve'] })
   t.match(await elsewhere.nextJson(), { event: 'joined', nick: 'eve' })
   const bob = await connect(t, server.ws('/ws/chat/lobby?nick=bob'))
-  t.same(await bob.nextJson(), { event: 'here', nicks: ['ann', 'bob'] })
+  t.strictSame(await bob.nextJson(), { event: 'here', nicks: ['ann', 'bob'] })
   t.match(await bob.nextJson(), { event: 'joined', nick: 'bob' })
   t.match(await ann.nextJson(), { event: 'joined', nick: 'bob' })
   bob.send({ event: 'say', text: '<b>hi</b>' })
@@ -98,7 +98,7 @@ void t.test('the chat sends messages, joins and leaves to everybody in the room'
     await bob.nextJson(), { event: 'said', from: 'bob', text: '<b>hi</b>' }, 'the speaker too'
   )
   const second = await connect(t, server.ws('/ws/chat/lobby?nick=bob'))
-  t.same(await second.nextJson(), { event: 'here', nicks: ['ann', 'bob'] })
+  t.strictSame(await second.nextJson(), { event: 'here', nicks: ['ann', 'bob'] })
   second.close()
   await second.closed
   bob.send({ event: 'say', text: 'still here' })

@@ -35,7 +35,7 @@ async function meet (t: Test, on: NetworkKind): Promise<void> {
     await b.call('send', 'channels/send', { channel: 'lounge', name: 'Bo', message: 'hello' }),
     { status: 'success' }
   )
-  t.same(await a.hears('channels/broadcast'), {
+  t.strictSame(await a.hears('channels/broadcast'), {
     channel: 'lounge', game: 'Bob', name: 'Bo', message: 'hello'
   })
 
@@ -55,7 +55,7 @@ async function meet (t: Test, on: NetworkKind): Promise<void> {
       player_online_count: 1
     }
   })
-  t.same(await a.call('findPlayer', 'bo@bob'), { game: 'Bob', name: 'Bo' })
+  t.strictSame(await a.call('findPlayer', 'bo@bob'), { game: 'Bob', name: 'Bo' })
 
   const tell = {
     from_name: 'Al',
@@ -79,7 +79,7 @@ async function meet (t: Test, on: NetworkKind): Promise<void> {
   for (const client of [a, b]) {
     for (let beat = 0; beat < 5; beat++) await client.hears('heartbeat')
     t.equal(await client.call('isAlive'), true)
-    t.same(client.errors, [])
+    t.strictSame(client.errors, [])
   }
   t.match(
     await a.call('send', 'players/status', { game: 'Bob' }),

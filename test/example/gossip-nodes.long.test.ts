@@ -99,7 +99,7 @@ void t.test('a subscription is confirmed when the broker has confirmed it', asyn
   const cid = await connectAndSend(t, here.url, authentication(games[2], { channels: ['two'] }))
   t.match(await talk('one'), SUCCESS)
   await network.settle()
-  t.same([ann, cid].map(({ received }) => received.length), [2, 0], 'neither has been answered')
+  t.strictSame([ann, cid].map(({ received }) => received.length), [2, 0], 'neither has been answered')
   t.match(await ask(talker, 'players/status', { game: 'Cid' }), { error: /missing support/ })
   release()
   t.match(await ann.nextJson(), { event: 'channels/subscribe', ref: 1, ...SUCCESS })
@@ -155,7 +155,7 @@ void t.test('35 games with lists of 243 KB on one node end no socket, and no pag
     asking.send({ event: 'players/status', ref: 1 })
     for (let i = 0; i < 35; i++) {
       const { ref, payload } = await asking.nextJson<any>()
-      t.same([ref, payload.players.length], [1, LONG_LIST.length], payload.game)
+      t.strictSame([ref, payload.players.length], [1, LONG_LIST.length], payload.game)
     }
     t.match(await ask(asking, 'players/sign-in', { name: 'Bo' }), SUCCESS)
   }
@@ -181,7 +181,7 @@ void t.test('a list beyond the room for lists fails, and other games keep theirs
     while (answer.event !== 'authenticate')
   }
   t.match(answer, { error: ERROR })
-  t.same(await clients.pop()?.closed, { code: 4000, reason: 'goodbye' })
+  t.strictSame(await clients.pop()?.closed, { code: 4000, reason: 'goodbye' })
   const refused = games[clients.length]!
   const { short_name: game } = refused
   const asking = await joinAs(t, server.url, games[89]!, { supports: ['channels', 'players'] })
@@ -192,7 +192,7 @@ void t.test('a list beyond the room for lists fails, and other games keep theirs
   for (const round of [1, 2]) {
     back.send({ event: 'heartbeat', payload: { players: LONG_LIST } })
     const { payload } = await ask(asking, 'players/status', { game })
-    t.same(payload, { game, players: ['Al', 'Bo'] }, `${round}`)
+    t.strictSame(payload, { game, players: ['Al', 'Bo'] }, `${round}`)
   }
   // Fills the rest of the room, name by name.
   answer = undefined

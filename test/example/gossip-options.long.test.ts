@@ -114,7 +114,7 @@ void t.test('GOSSIP_GAMES, GOSSIP_HEARTBEAT_MS and GOSSIP_ADMIN_TOKEN are used',
     GOSSIP_ADMIN_TOKEN: 'token'
   })
   const client = await joinAs(t, server.ws('/socket'), game)
-  t.same(await client.closed, { code: 4001, reason: 'goodbye' })
+  t.strictSame(await client.closed, { code: 4001, reason: 'goodbye' })
   const stranger = await connect(t, server.ws('/socket'))
   const restart = (authorization: string) => fetch(server.http('/gossip/restart?downtime=100'), {
     method: 'POST', headers: { authorization }
@@ -150,7 +150,7 @@ void t.test('POST /gossip/restart announces a restart, 5 s sooner or later', asy
       heard.add(payload.downtime)
     }
   }
-  t.same([Math.min(...heard), Math.max(...heard)], [10, 20], '120 draws of eleven')
+  t.strictSame([Math.min(...heard), Math.max(...heard)], [10, 20], '120 draws of eleven')
   t.ok([...heard].every(Number.isInteger))
   const url = (await startGossip(t)).http('/gossip/restart?downtime=5')
   for (const headers of [{}, { authorization: 'Bearer ' }, { authorization: 'Bearer undefined' }]) {

@@ -45,7 +45,7 @@ void t.test('the page shows the games', options, async (t) => {
     state: 'detached'
   })
   t.equal(await page.locator('#games i, #talk b').count(), 0, 'markup stays text')
-  t.same(problems, [])
+  t.strictSame(problems, [])
 })
 
 void t.test('a visitor of the page can talk', options, async (t) => {
@@ -73,7 +73,7 @@ void t.test('a visitor of the page can talk', options, async (t) => {
   await page.click('#send')
   await page.waitForSelector('#outcome >> text=Could not subscribe to "all"')
   t.equal(await page.inputValue('#text'), 'nowhere', 'a text that was refused stays in the form')
-  t.same(problems, [])
+  t.strictSame(problems, [])
 })
 
 void t.test('a page gets a game before its first message', async (t) => {

@@ -29,7 +29,7 @@ const textsOf = (page: Page, list: string): Promise<string[]> =>
 async function shows (t: Test, page: Page, ...all: string[]): Promise<void> {
   await page.waitForSelector(`#messages .text >> text="${all.at(-1)}"`)
   await page.waitForSelector('#waiting:empty', { state: 'attached' })
-  t.same(await textsOf(page, '#messages'), all)
+  t.strictSame(await textsOf(page, '#messages'), all)
 }
 
 void t.test('the start page: Bob is cut, and misses nothing', { skip }, async (t) => {
@@ -44,12 +44,12 @@ void t.test('the start page: Bob is cut, and misses nothing', { skip }, async (t
   await ann.locator('#send').click()
   await bob.locator('#send').click()
   await ann.locator('#messages >> text="Bob, are you there?"').waitFor()
-  t.same([await texts('#messages'), await texts('#waiting')], [[], ['I was in a tunnel.']])
+  t.strictSame([await texts('#messages'), await texts('#waiting')], [[], ['I was in a tunnel.']])
   await bob.locator('#cut').click()
   await ann.locator('#messages >> text="I was in a tunnel."').waitFor()
   await bob.locator('#waiting:empty').waitFor({ state: 'attached' })
-  t.same(await texts('#messages'), ['Bob, are you there?', 'I was in a tunnel.'])
-  t.same(problems, [])
+  t.strictSame(await texts('#messages'), ['Bob, are you there?', 'I was in a tunnel.'])
+  t.strictSame(problems, [])
   const { version } = require('../../package.json') as { version: string }
   await page.waitForSelector(`text="fastify-websock ${version}"`)
   for (const href of ['/docs', '/metrics', '/answer', '/chat', '/connection-timer', '/gossip']) {
@@ -96,7 +96,7 @@ void t.test('the timer page asks, is alerted, and comes back after a restart of 
     }
   }
   await ask(1)
-  t.same(problems, [])
+  t.strictSame(problems, [])
   await server.stop()
   await untilState(page, 'waiting')
   server = await startExample(t, server.port)
@@ -131,7 +131,7 @@ void t.test('the chat page keeps its field and the last message in view', { skip
       t.ok(y >= 0 && y + height <= PHONE.height)
     }
   }
-  t.same(problems, [])
+  t.strictSame(problems, [])
 })
 
 void t.test('the chat page misses nothing in a cut, or says that it did', { skip }, async (t) => {
@@ -177,7 +177,7 @@ void t.test('what the chat page says arrives once, through cuts and reloads', {
   proxy.isMute = true
   await say(page, '1')
   while (!String(await bob.next()).includes('"text":"1"'));
-  t.same(await textsOf(page, '#waiting'), ['1'], 'it has arrived, and its answer has not')
+  t.strictSame(await textsOf(page, '#waiting'), ['1'], 'it has arrived, and its answer has not')
   proxy.isMute = false
   proxy.cut()
   await page.reload()
@@ -185,7 +185,7 @@ void t.test('what the chat page says arrives once, through cuts and reloads', {
   proxy.disconnect()
   await untilState(page, 'waiting')
   await say(page, '2', '3')
-  t.same(await textsOf(page, '#waiting'), ['2', '3'], 'there is no network')
+  t.strictSame(await textsOf(page, '#waiting'), ['2', '3'], 'there is no network')
   proxy.reconnect()
   await shows(t, page, '1', '2', '3')
   await page.reload()
@@ -225,7 +225,7 @@ void t.test('each page links to the code behind it', { skip }, async (t) => {
       t.equal(answer.status, 200, href)
       t.match(answer.headers.get('content-type'), /^text\/(plain|javascript)/)
     }
-    t.same(problems, [])
+    t.strictSame(problems, [])
   }
 })
 
@@ -243,7 +243,7 @@ void t.test('two browsers chat, and markup stays text', { skip }, async (t) => {
   }
   t.equal(await bob.page.locator('#messages .message[data-own=true]').count(), 1)
   t.equal(await ann.page.locator('#messages .message[data-own=true]').count(), 0)
-  t.same([...ann.problems, ...bob.problems], [])
+  t.strictSame([...ann.problems, ...bob.problems], [])
 
   await bob.page.close()
   await ann.page.waitForSelector('#here >> text=bob', { state: 'detached' })

@@ -63,7 +63,7 @@ void t.test('OCPP 1.6: a charge point calls, and is called', async (t) => {
     t.equal((await refused).rpcErrorCode, 'NotImplemented')
     const url = '/stations/cp%201/Reset'
     const { body } = await app.inject({ method: 'POST', url, payload: { type: 'Soft' } })
-    t.same(JSON.parse(body), [{ status: 'Accepted' }])
+    t.strictSame(JSON.parse(body), [{ status: 'Accepted' }])
   })
 })
 
@@ -100,7 +100,7 @@ void t.test('JSON-RPC 2.0: a method of the server calls one of the client', asyn
     await new Promise((resolve) => { socket.on('open', resolve) })
     const answers = [['pay', { amount: 5 }], ['pay', { amount: 500 }], ['add', [1, 2]]]
       .map(([method, params]) => rpc.request(method, params))
-    t.same(await Promise.all(answers), ['5 paid', 'not paid', 3])
+    t.strictSame(await Promise.all(answers), ['5 paid', 'not paid', 3])
     await t.rejects(rpc.request('divide', [1, 0]), { code: -32601 })
     const batch = [
       { jsonrpc: '2.0', id: 'a', method: 'add', params: [1, 1] },
@@ -108,7 +108,7 @@ void t.test('JSON-RPC 2.0: a method of the server calls one of the client', asyn
       { jsonrpc: '2.0', id: 'b', method: 'add', params: [2, 2] }
     ]
     const results = await rpc.client.requestAdvanced(batch)
-    t.same(results.map(({ result }: { result: number }) => result), [2, 4])
+    t.strictSame(results.map(({ result }: { result: number }) => result), [2, 4])
     socket.close()
   })
 })

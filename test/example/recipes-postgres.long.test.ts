@@ -37,19 +37,19 @@ void t.test('a player goes on with each new connection, on any node', options, a
     [ServerProcess, ServerProcess]
   const join = ({ port }: ServerProcess) => connect(t, `ws://127.0.0.1:${port}/ws/game?name=ann`)
   const first = await join(one)
-  t.same(await first.nextJson(), { steps: 0, coins: 10 })
+  t.strictSame(await first.nextJson(), { steps: 0, coins: 10 })
   for (const event of ['pay', 'walk', 'walk']) first.send({ event })
   while ((await first.nextJson<{ steps: number }>()).steps < 2);
   const [second, third] = await Promise.all([join(two), join(two)])
-  t.same(await first.closed, { code: 1008, reason: 'replaced' })
+  t.strictSame(await first.closed, { code: 1008, reason: 'replaced' })
   const left = await Promise.race([second, third].map((client) =>
     client.closed.then(() => client === second ? third : second)))
-  t.same(await left.nextJson(), { steps: 2, coins: 9 })
+  t.strictSame(await left.nextJson(), { steps: 2, coins: 9 })
   for (const event of ['walk', 'pay', 'walk']) left.send({ event })
   while ((await left.nextJson<{ steps: number }>()).steps < 4);
   two.child.kill('SIGKILL')
   await left.closed
-  t.same(await (await join(one)).nextJson(), { steps: 3, coins: 8 }, 'the last step was not saved')
+  t.strictSame(await (await join(one)).nextJson(), { steps: 3, coins: 8 }, 'the last step was not saved')
 })
 
 void t.test('an auction on three nodes has one winner when one is killed', options, async (t) => {
@@ -80,5 +80,5 @@ void t.test('an auction on three nodes has one winner when one is killed', optio
   const sold = lots[1]
   t.match(sold, { event: 'sold', by: /^n\d$/ })
   t.ok(sold !== undefined && sold.price >= 20)
-  t.same(lots, lots.map((_, n) => n % nodes.length === 0 ? undefined : sold))
+  t.strictSame(lots, lots.map((_, n) => n % nodes.length === 0 ? undefined : sold))
 })

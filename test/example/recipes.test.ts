@@ -26,18 +26,18 @@ void t.test('auth: a client without a token must log in; others end at the expir
   for (const options of [
     {}, { headers: { cookie: 'token=x' } }, withToken({ sub: 'ann', exp: now - 1 }),
     withToken({ sub: 'ann' })
-  ]) t.same(await (await connect(t, url, options)).closed, { code: 4401, reason: 'log in' })
+  ]) t.strictSame(await (await connect(t, url, options)).closed, { code: 4401, reason: 'log in' })
 
   const bob = await connect(t, url, withToken({ sub: 'bob', exp: now + 60 * 86_400 }))
   const ann = await beforeExpiry(async (exp) => {
     const client = await connect(t, url, withToken({ sub: 'ann', exp }))
-    t.same(await client.askJson({ event: 'whoami' }), { event: 'you', user: 'ann' })
+    t.strictSame(await client.askJson({ event: 'whoami' }), { event: 'you', user: 'ann' })
     return client
   })
-  t.same(await ann.closed, { code: 4403, reason: 'the session has expired' })
+  t.strictSame(await ann.closed, { code: 4403, reason: 'the session has expired' })
   bob.send({ event: 'whoami' })
   // Its expiry is beyond the longest timer.
-  t.same(await bob.nextJson(), { event: 'you', user: 'bob' })
+  t.strictSame(await bob.nextJson(), { event: 'you', user: 'bob' })
 })
 
 void t.test('auth: the cookie of the log-in opens the connection', async (t) => {
@@ -52,7 +52,7 @@ void t.test('auth: the cookie of the log-in opens the connection', async (t) => 
   t.match(set, /^token=[^;]+;.*HttpOnly/)
   const [cookie = ''] = set.split(';')
   const ann = await connect(t, url('/ws/me'), { headers: { cookie } })
-  t.same(await ann.askJson({ event: 'whoami' }), { event: 'you', user: 'ann' })
+  t.strictSame(await ann.askJson({ event: 'whoami' }), { event: 'you', user: 'ann' })
 })
 
 void t.test('auth: of a flood of messages, none is handled after the expiry', async (t) => {
@@ -63,7 +63,7 @@ void t.test('auth: of a flood of messages, none is handled after the expiry', as
     handled.length = 0
     const ann = await connect(t, url('/ws/me'), withToken({ sub: 'ann', exp }))
     for (let n = 0; n < 1000; n++) ann.send({ event: 'whoami' })
-    t.same(await ann.closed, { code: 4403, reason: 'the session has expired' })
+    t.strictSame(await ann.closed, { code: 4403, reason: 'the session has expired' })
     if (handled.length <= 10) throw new Error(`only ${handled.length} messages were handled`)
     return handled.filter((at) => at >= exp * 1000)
   })
@@ -142,8 +142,8 @@ void t.test('away: so does the component of docs/recipes/react.md, in StrictMode
   proxy.reconnect()
   await page.waitForSelector('p >> text="bob: three"')
   await page.waitForSelector('input[value=""]')
-  t.same(await page.locator('p').allTextContents(), ['ann: one', 'ann: two', 'bob: three'])
-  t.same(problems.filter((problem) => !/^(Failed to load|WebSocket)/.test(problem)), [])
+  t.strictSame(await page.locator('p').allTextContents(), ['ann: one', 'ann: two', 'bob: three'])
+  t.strictSame(problems.filter((problem) => !/^(Failed to load|WebSocket)/.test(problem)), [])
 })
 
 void t.test('away: the program for other clients misses nothing and loses nothing', async (t) => {
@@ -181,7 +181,7 @@ void t.test('away: the program for other clients misses nothing and loses nothin
   say('four')
   proxy.reconnect()
   await until(() => printed.length === 4, 'all')
-  t.same(printed, ['lamp: one', 'lamp: two', 'ann: three', 'lamp: four'])
+  t.strictSame(printed, ['lamp: one', 'lamp: two', 'ann: three', 'lamp: four'])
 })
 
 void t.test('kick: an HTTP request ends the connection with that id', async (t) => {
@@ -191,12 +191,12 @@ void t.test('kick: an HTTP request ends the connection with that id', async (t) 
   const kickId = async (id: string) =>
     (await fetch(server.http(`/kick/${id}`), { method: 'POST' })).json()
   const { id } = await ann.nextJson<{ id: string }>()
-  t.same(await kickId(id), { kicked: true })
-  t.same(await ann.closed, { code: 4001, reason: 'kicked' })
-  t.same(await kickId(id), { kicked: false })
-  t.same(await kickId('nobody'), { kicked: false })
+  t.strictSame(await kickId(id), { kicked: true })
+  t.strictSame(await ann.closed, { code: 4001, reason: 'kicked' })
+  t.strictSame(await kickId(id), { kicked: false })
+  t.strictSame(await kickId('nobody'), { kicked: false })
   const other = await bob.nextJson<{ id: string }>()
-  t.same(await kickId(other.id), { kicked: true }, 'the other connection was still open')
+  t.strictSame(await kickId(other.id), { kicked: true }, 'the other connection was still open')
 })
 
 void t.test('end a room: it ends on both nodes, also for a client that floods', async (t) => {
@@ -214,14 +214,14 @@ void t.test('end a room: it ends on both nodes, also for a client that floods', 
   const { status } = await fetch(one.http('/rooms/a'), { method: 'DELETE' })
   t.equal(status, 200)
   const ended = { code: 4000, reason: 'the room has ended' }
-  t.same(await flooding.closed, ended)
+  t.strictSame(await flooding.closed, ended)
   t.ok(handled.length < 900, `${handled.length} of 1 000 messages were handled`)
-  t.same(JSON.parse(String(flooding.received.at(-1))), { event: 'ended' })
+  t.strictSame(JSON.parse(String(flooding.received.at(-1))), { event: 'ended' })
   for (const client of [near, far]) {
-    t.same(await client.nextJson(), { event: 'ended' })
-    t.same(await client.closed, ended)
+    t.strictSame(await client.nextJson(), { event: 'ended' })
+    t.strictSame(await client.closed, ended)
   }
-  t.same(await other.askJson({ event: 'work' }), { event: 'done' }, 'the other room stays open')
+  t.strictSame(await other.askJson({ event: 'work' }), { event: 'done' }, 'the other room stays open')
 })
 
 void t.test('end a room: also for connections whose presence has not arrived yet', async (t) => {
@@ -233,8 +233,8 @@ void t.test('end a room: also for connections whose presence has not arrived yet
   const far = await connect(t, two.url('/ws/rooms/a'))
   t.equal(await two.app.websock.subscriptionReady('room a'), true)
   await fetch(one.http('/rooms/a'), { method: 'DELETE' })
-  t.same(await far.nextJson(), { event: 'ended' })
-  t.same(await far.closed, { code: 4000, reason: 'the room has ended' })
+  t.strictSame(await far.nextJson(), { event: 'ended' })
+  t.strictSame(await far.closed, { code: 4000, reason: 'the room has ended' })
 })
 
 void t.test('a large room: many joins are reported in few messages, on two nodes', async (t) => {
@@ -258,7 +258,7 @@ void t.test('a large room: many joins are reported in few messages, on two nodes
   let left: { count: number, nicks: string[] } | undefined
   do left = await first?.nextJson()
   while (left?.count !== 1)
-  t.same(left.nicks, ['n0'])
+  t.strictSame(left.nicks, ['n0'])
 })
 
 void t.test('push from HTTP: a notice reaches each connection of the user', async (t) => {
@@ -273,10 +273,10 @@ void t.test('push from HTTP: a notice reaches each connection of the user', asyn
   })).status
   t.equal(await notify('ann', { text: 'hello' }), 202)
   const hello = { event: 'notice', text: 'hello' }
-  t.same([await phone.nextJson(), await laptop.nextJson()], [hello, hello])
+  t.strictSame([await phone.nextJson(), await laptop.nextJson()], [hello, hello])
   t.equal(await notify('ann', {}), 400)
   t.equal(await notify('bob', { text: 'hi' }), 202)
-  t.same(await bob.nextJson(), { event: 'notice', text: 'hi' }, 'bob gets no notice for ann')
+  t.strictSame(await bob.nextJson(), { event: 'notice', text: 'hi' }, 'bob gets no notice for ann')
 })
 
 /** Serves a compiled recipe: types of the built package do not mix with those of src/. */
@@ -322,7 +322,7 @@ async function createSigner (t: Teardown) {
 
 void t.test('zod: messages are validated and transformed', async (t) => {
   const client = await connect(t, (await start(t, 'zod')).url('/ws/zod'))
-  t.same(await client.askJson({ event: 'say', text: ' hello ' }), { event: 'said', text: 'hello' })
+  t.strictSame(await client.askJson({ event: 'say', text: ' hello ' }), { event: 'said', text: 'hello' })
   client.send({ event: 'say', text: ' ' })
   t.equal((await client.closed).code, 1008)
 })

@@ -25,7 +25,7 @@ void t.test('the chat is kept when the example server restarts', { skip }, async
     }
     said.push(nick)
     if (nick === 'ann') await t.rejects(startExample(t, port), /ended with 1 before it listened/)
-    t.same(heard, said)
+    t.strictSame(heard, said)
     t.equal(await server.stop(), 0)
   }
 })

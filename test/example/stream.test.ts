@@ -23,18 +23,18 @@ void t.test('an answer comes token by token, and a message cancels it', async (t
     })
   })
   const client = await connect(t, server.url('/ws/stream'))
-  t.same(await client.askJson(ask('one')), { event: 'token', text: 'one 0' })
-  t.same(await client.nextJson(), { event: 'token', text: 'one 1' })
+  t.strictSame(await client.askJson(ask('one')), { event: 'token', text: 'one 0' })
+  t.strictSame(await client.nextJson(), { event: 'token', text: 'one 1' })
   client.send({ event: 'cancel' })
   let last: { event: string, cancelled?: boolean }
   do last = await client.nextJson()
   while (last.event === 'token')
-  t.same(last, { event: 'done', cancelled: true })
-  t.same(await client.askJson(ask('two')), { event: 'token', text: 'two 0' })
+  t.strictSame(last, { event: 'done', cancelled: true })
+  t.strictSame(await client.askJson(ask('two')), { event: 'token', text: 'two 0' })
   client.socket.terminate()
   while (ended.length < 2) await nextTurn()
-  t.same(ended, ['one', 'two'], 'the end of the connection ends the generator')
-  t.same(server.logs, [])
+  t.strictSame(ended, ['one', 'two'], 'the end of the connection ends the generator')
+  t.strictSame(server.logs, [])
 })
 
 void t.test('a client that does not read pauses the generator, and gets all tokens', async (t) => {
@@ -62,14 +62,14 @@ void t.test('a client that does not read pauses the generator, and gets all toke
   for (let n = 0; n < TOKENS; n++) {
     tokens.push((await client.nextJson<{ text: string }>()).text.replaceAll('.', ''))
   }
-  t.same(tokens, Array.from({ length: TOKENS }, (_none, n) => `${n}`))
-  t.same(await client.nextJson(), { event: 'done', cancelled: false })
+  t.strictSame(tokens, Array.from({ length: TOKENS }, (_none, n) => `${n}`))
+  t.strictSame(await client.nextJson(), { event: 'done', cancelled: false })
 })
 
 void t.test('the default answer is the words of the prompt', async (t) => {
   const server = await startServer(t, async (app) => { await app.register(stream) })
   const client = await connect(t, server.url('/ws/stream'))
-  t.same(await client.askJson(ask('hello world')), { event: 'token', text: 'hello' })
-  t.same(await client.nextJson(), { event: 'token', text: 'world' })
-  t.same(await client.nextJson(), { event: 'done', cancelled: false })
+  t.strictSame(await client.askJson(ask('hello world')), { event: 'token', text: 'hello' })
+  t.strictSame(await client.nextJson(), { event: 'token', text: 'world' })
+  t.strictSame(await client.nextJson(), { event: 'done', cancelled: false })
 })

@@ -102,7 +102,7 @@ export async function assertComesBack (
   await node.subscribe('topic')
   await node.publish('topic', 2)
   await node.receives(1)
-  t.same(node.turns, ['up', 'down', 'up'])
+  t.strictSame(node.turns, ['up', 'down', 'up'])
 }
 
 /** Cuts a publisher from its broker before it hears that a publication has arrived. */
@@ -119,7 +119,7 @@ export async function assertSentOnce (
   await publisher.isUp(1)
   await publisher.publish('topic', 2)
   await subscriber.until(() => subscriber.numbers.includes(2), 'the next one')
-  t.same(subscriber.numbers, [1, 2])
+  t.strictSame(subscriber.numbers, [1, 2])
 }
 
 export function forkEngines (

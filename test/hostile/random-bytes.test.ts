@@ -118,10 +118,10 @@ void t.test('random bytes end their own connection at most, and others are serve
   t.equal(await bystander.ask('last'), 'last')
   await app.close()
   t.equal((await bystander.closed).code, 1012)
-  t.same([...new Set([...calls.values()].map(String))], ['init,terminate'], 'the life of each')
-  t.same(faults, [])
+  t.strictSame([...new Set([...calls.values()].map(String))], ['init,terminate'], 'the life of each')
+  t.strictSame(faults, [])
   const kinds = ['101', '400', '403', '404', '426', '1002', '1007', '1009']
-  t.same(kinds.filter((one) => !answers[one]), [], 'each kind of refusal occurred')
+  t.strictSame(kinds.filter((one) => !answers[one]), [], 'each kind of refusal occurred')
   t.equal(answers['1011'], undefined, 'the handler did not fail')
   t.comment(`seed ${FUZZ_SEED}: ${INPUTS} inputs, answers ${JSON.stringify(answers)}`)
 })

@@ -36,8 +36,8 @@ void t.test('a binary codec carries bytes both ways, and only what the schema na
   for (const length of [70_000, 0]) {
     const body = Buffer.from(Array.from({ length }, (_, i) => i % 256))
     client.send(encode({ event: 'put', body, more: 1 }))
-    t.same(decode(await client.next() as Buffer), { event: 'got', size: length, body })
-    t.same(decode(await client.next() as Buffer), { event: 'gone' })
+    t.strictSame(decode(await client.next() as Buffer), { event: 'got', size: length, body })
+    t.strictSame(decode(await client.next() as Buffer), { event: 'gone' })
   }
   t.ok(states.every((state) => 'secret' in state), "the handler's objects are not changed")
 })
@@ -79,8 +79,8 @@ void t.test('every kind of send schema strips other properties, with any codec',
       const before = structuredClone(message)
       const answer = await (await connect(t, server.url('/'))).next()
       const found = Buffer.isBuffer(answer) ? decode(answer) : JSON.parse(answer)
-      t.same(found, sent, `${JSON.stringify(send)} with ${Object.keys(websocketOptions).join()}`)
-      t.same(message, before)
+      t.strictSame(found, sent, `${JSON.stringify(send)} with ${Object.keys(websocketOptions).join()}`)
+      t.strictSame(message, before)
     }
   }
 })
@@ -108,7 +108,7 @@ void t.test('a send schema does not change values that JSON cannot hold', async 
     websocketHandler: { init: (_args, ws) => ws.push(message) }
   })
   const client = await connect(t, server.url('/'))
-  t.same(deserialize(await client.next() as Buffer), { ...order, closed: {}, none: null })
+  t.strictSame(deserialize(await client.next() as Buffer), { ...order, closed: {}, none: null })
 })
 
 void t.test('messages that a codec or schema refuses close with 1007, 1008 or 1011', async (t) => {
@@ -137,7 +137,7 @@ void t.test('messages that a codec or schema refuses close with 1007, 1008 or 10
     })
     const client = await connectAndSend(t, server.url('/'), frame)
     t.equal((await client.closed).code, code)
-    t.same([client.received, errors], [[], [error]], `${code} for ${frame}`)
+    t.strictSame([client.received, errors], [[], [error]], `${code} for ${frame}`)
   }
 })
 
@@ -162,7 +162,7 @@ void t.test('the codec of the plugin is for all routes without their own', async
     ['/own', packed(['a', 'b']), packed(['b', 'a'])],
     // Without a schema no codec is used.
     ['/raw', 'as it is', 'as it is']
-  ] as const) t.same(await ask(t, server.url(path), sent), answer, path)
+  ] as const) t.strictSame(await ask(t, server.url(path), sent), answer, path)
 })
 
 const json: TextCodec = { opcode: 'text', decode: JSON.parse, encode: JSON.stringify }
@@ -185,9 +185,9 @@ void t.test('a codec without an opcode takes and gives text and bytes', async (t
     websocketHandler: { handleIn: (message, _state, ws) => ws.push(message) }
   })
   const client = await connect(t, server.url('/'))
-  t.same(await client.askJson(JSON.stringify(b)), { b: 'b' })
+  t.strictSame(await client.askJson(JSON.stringify(b)), { b: 'b' })
   client.send(encode(b))
-  t.same(decode(await client.next() as Buffer), { b: 'b' })
+  t.strictSame(decode(await client.next() as Buffer), { b: 'b' })
   client.send('\u0001')
   t.equal((await client.closed).code, 1007, 'the text of a ping is for the codec')
 })
@@ -234,23 +234,23 @@ void t.test('each message of a frame is handled by itself, in order', async (t) 
     ['1\n'.repeat(16_385), ['undecodable ']]
   ] as const) {
     lines.send(frame)
-    for (const answer of answers) t.same(await lines.nextJson(), answer, frame)
+    for (const answer of answers) t.strictSame(await lines.nextJson(), answer, frame)
   }
   lines.send('5\n1')
   const { ref } = await lines.nextJson<{ ref: string }>()
   lines.send(`{"ref":"${ref}","ok":true}\n9\n1`)
-  t.same(await lines.nextJson(), [12, { ok: true }], 'an answer may come with other messages')
+  t.strictSame(await lines.nextJson(), [12, { ok: true }], 'an answer may come with other messages')
   t.equal(await lines.nextJson(), 13)
   t.equal((await lines.closed).code, 1000)
   const packed = await connect(t, server.url('/packed'))
   packed.send(Buffer.concat([encode(1), encode(2)]))
-  t.same([await packed.next(), await packed.next()].map((data) => decode(data as Buffer)), [1, 3])
+  t.strictSame([await packed.next(), await packed.next()].map((data) => decode(data as Buffer)), [1, 3])
   packed.close()
   await packed.closed
   for (const path of ['promises', 'promise', 'one']) {
     t.equal((await endAfter(t, server.url(`/${path}`), '1')).code, 1011, path)
   }
-  t.same(said, [
+  t.strictSame(said, [
     ['lines', 22, undefined], ['packed', 3, undefined], ['promises', 0, 'FST_WEBSOCK_ASYNC'],
     ['promise', 0, 'FST_WEBSOCK_ASYNC'], ['one', 0, 'TypeError']
   ])
@@ -274,11 +274,11 @@ void t.test('a codec for each subprotocol requires one of them', async (t) => {
     const client = await connect(t, server.url('/'), { protocols: ['other', name] })
     client.send(name === 'a.json' ? JSON.stringify(b) : encode(b))
     const next = async (): Promise<unknown> => read[name](await client.next() as never)
-    t.same(await next(), b, name)
+    t.strictSame(await next(), b, name)
     return next
   }))
   server.app.websock.broadcast('all', { n: 1 })
-  for (const next of clients) t.same(await next(), { n: 1 })
+  for (const next of clients) t.strictSame(await next(), { n: 1 })
   await server.app.websock.broadcast(room, { n: 2 })
   for (const next of clients) t.match(await next(), { n: 2, position: String })
   await t.rejects(connect(t, server.url('/'), { protocols: ['other'] }), /400/)
@@ -302,7 +302,7 @@ void t.test('zod schemas strip other properties with a binary codec too', async 
     })
   })
   const client = await connectAndSend(t, server.url('/'), encode({ n: 1 }))
-  t.same(decode(await client.next() as Buffer), { n: 1, body: Uint8Array.of(1) })
+  t.strictSame(decode(await client.next() as Buffer), { n: 1, body: Uint8Array.of(1) })
   client.send(encode({ n: 2 }))
   t.equal((await client.closed).code, 1011, 'a message that does not match cannot be sent')
 })

@@ -81,7 +81,7 @@ void t.test('the error of a message that cannot be sent names the message', asyn
   for (const message of [{ event: 'a' }, { event: 'b', n: 'x' }, { event: 'c' }, { n: 1 }]) {
     t.equal((await endAfter(t, server.url('/'), JSON.stringify(message))).code, 1011)
   }
-  t.same(errors, [
+  t.strictSame(errors, [
     'a message with the event "a": "n" is required!',
     'a message with the event "b": The value "x" cannot be converted to an integer.',
     'a message with the event "c": no member of the `send` schema has this event',

@@ -40,10 +40,10 @@ void t.test('a codec that returns a promise closes with 1011, and is logged', as
       ['encode', 'UNSENDABLE', typed()]
     ] as const) {
       const server = await startEcho(t, { [name]: promise }, receive)
-      t.same(await closeOf(t, server), failed)
+      t.strictSame(await closeOf(t, server), failed)
       const message = `\`${name}\` of the codec returned a promise: it must be synchronous`
       const [{ callback, err } = {}] = server.logs as Array<Partial<LogLine>>
-      t.same([callback, err?.code], ['handleIn', `FST_WEBSOCK_${code}`])
+      t.strictSame([callback, err?.code], ['handleIn', `FST_WEBSOCK_${code}`])
       t.ok(err?.message.endsWith(message), message)
       t.equal(server.logs.length, 1)
     }
@@ -57,10 +57,10 @@ void t.test('a codec that throws an unreadable value fails like with any other',
   ]
   for (const what of thrown) {
     const encode = await startEcho(t, { encode () { throw what } })
-    t.same(await closeOf(t, encode), failed)
+    t.strictSame(await closeOf(t, encode), failed)
     t.match(encode.logs, [{ level: 50, callback: 'handleIn' }])
     const decode = await startEcho(t, { decode () { throw what } })
-    t.same(await closeOf(t, decode), { code: 1007, reason: 'message cannot be decoded' })
+    t.strictSame(await closeOf(t, decode), { code: 1007, reason: 'message cannot be decoded' })
   }
 })
 
@@ -89,9 +89,9 @@ void t.test('a ping carries text, any buffer or any view of one, of up to 125 by
   const seen: Buffer[] = []
   client.socket.on('ping', (data: Buffer) => seen.push(data))
   for (const n of pings.keys()) t.equal(await client.ask(`${n}`), `sent ${n}`)
-  t.same(seen, pings.map(([, sent]) => sent))
+  t.strictSame(seen, pings.map(([, sent]) => sent))
   for (const n of refused.keys()) {
-    t.same(await endAfter(t, server.url('/'), `${-n - 1}`), failed, `refused ${n}`)
+    t.strictSame(await endAfter(t, server.url('/'), `${-n - 1}`), failed, `refused ${n}`)
     const message = n < tooLong.length ? /at most 125 bytes/ : /takes a string, a buffer/
     t.match(server.logs.at(-1), { err: { code: 'FST_WEBSOCK_UNSENDABLE', message } })
   }
@@ -130,5 +130,5 @@ void t.test('the error of an invalid message is created when it is read', async 
 
 void t.test('no failure above has caused an unhandled rejection or exception', async (t) => {
   await later(() => {})
-  t.same(stray, [])
+  t.strictSame(stray, [])
 })

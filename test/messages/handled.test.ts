@@ -120,7 +120,7 @@ void t.test('a message without a callback is logged once, also with a guard', as
       })
       const client = await connect(t, server.url('/'))
       t.equal(await client.ask({ event: 'say', text: '' }), 'said')
-      t.same(server.logs, [])
+      t.strictSame(server.logs, [])
       for (let n = 0; n < 3; n++) client.send({ event: 'leave' })
       client.socket.ping()
       t.equal(await client.next(), 'pinged', 'the connection stays open')

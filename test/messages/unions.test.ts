@@ -81,7 +81,7 @@ void t.test('the discriminating field selects the callback of `on`, or handleIn'
       ['say', { event: 'say', text: 'a' }],
       ['flip', { event: 'flip', times: 2 }],
       ['flop', { event: 'flop' }]
-    ]) t.same(await client.askJson(message), [name, message])
+    ]) t.strictSame(await client.askJson(message), [name, message])
   }
 })
 
@@ -197,7 +197,7 @@ void t.test('a compiler that knows schemas by symbols, such as TypeBox, gets the
     })
   }
   const unions = seen.filter((schema) => 'anyOf' in schema)
-  t.same(unions.map((schema) => [kind in schema, '$id' in schema]), [[true, false], [true, true]])
+  t.strictSame(unions.map((schema) => [kind in schema, '$id' in schema]), [[true, false], [true, true]])
 })
 
 void t.test('only the selected member of a discriminated union is tried', async (t) => {
@@ -213,7 +213,7 @@ void t.test('only the selected member of a discriminated union is tried', async 
   // The library calls validators at start, to find out whether they coerce.
   tried.length = 0
   await checkVerdicts(t, server, [[{ event: 'e7' }, 'ok'], [{ event: 'e49' }, 'ok']])
-  t.same(tried, ['E7', 'E49'])
+  t.strictSame(tried, ['E7', 'E49'])
 })
 
 const UNIONS: Readonly<Record<string, readonly [receive: object, verdicts: Verdicts]>> = {
@@ -309,9 +309,9 @@ void t.test('a union may refer to itself', async (t) => {
     ({ kind: 'node', children: [{ kind: 'leaf' }, { kind: 'node', children: [{ kind }] }] })
   for (const path of ['/own', '/shared']) {
     const client = await connect(t, server.url(path))
-    t.same(await client.askJson(tree('leaf')), tree('leaf'), path)
+    t.strictSame(await client.askJson(tree('leaf')), tree('leaf'), path)
     client.send(tree('twig'))
-    t.same(await client.closed, { code: 1008, reason: 'message does not match' }, path)
+    t.strictSame(await client.closed, { code: 1008, reason: 'message does not match' }, path)
   }
 })
 
@@ -328,5 +328,5 @@ void t.test('a message nested 100,000 levels deep ends only its own connection',
   for (const [path, code] of [['/recursive', 1008], ['/back', 1011]] as const) {
     t.equal((await endAfter(t, server.url(path), deep)).code, code, path)
   }
-  t.same(await other.askJson(deep), {}, 'a schema that does not describe the levels accepts it')
+  t.strictSame(await other.askJson(deep), {}, 'a schema that does not describe the levels accepts it')
 })

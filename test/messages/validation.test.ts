@@ -37,10 +37,10 @@ void t.test('a valid message is not changed, others close with 1007 or 1008', as
       .map((text) => [text, mismatch] as const),
     ...['', '{"n":1', '{"n":1}{"n":1}', Buffer.from('{"n":1}'), Buffer.alloc(0)]
       .map((data) => [data, refused] as const)
-  ] as const) t.same(await ask(t, server, frame), answer, `${typeof frame} ${frame}`)
+  ] as const) t.strictSame(await ask(t, server, frame), answer, `${typeof frame} ${frame}`)
   t.equal(server.logs.length, 0, 'an invalid message is not logged as a warning')
   const strict = Type.Object({ n: Type.Integer() }, { additionalProperties: false })
-  t.same(await ask(t, await startEcho(t, strict), more), mismatch, 'where the schema says so')
+  t.strictSame(await ask(t, await startEcho(t, strict), more), mismatch, 'where the schema says so')
 })
 
 void t.test('keys that poison prototypes are refused or removed, as in Fastify', async (t) => {
@@ -60,7 +60,7 @@ void t.test('keys that poison prototypes are refused or removed, as in Fastify',
     for (const schema of [Type.Object({}), typed<{ event: 'say', text: string }>()]) {
       const server = await startEcho(t, schema, { fastify })
       for (const [frame, answer] of answers) {
-        t.same(await ask(t, server, frame), answer, `${JSON.stringify(fastify)}: ${frame}`)
+        t.strictSame(await ask(t, server, frame), answer, `${JSON.stringify(fastify)}: ${frame}`)
       }
     }
   }
@@ -87,13 +87,13 @@ void t.test('handleInvalid gets the reason, the frame and the decoded message', 
     Buffer.from([1, 2, 3]), '{"event":', '{"event":"say","text":"fine"}', '{"event":"say"}'
   ]
   for (const frame of frames) client.send(frame)
-  t.same(await client.closed, { code: 1008, reason: 'enough' })
+  t.strictSame(await client.closed, { code: 1008, reason: 'enough' })
   const answers = client.received.map((text) => JSON.parse(String(text)))
-  t.same(answers, [['opcode', 0], ['undecodable', 1], ['fine', 2], ['mismatch', 2]])
+  t.strictSame(answers, [['opcode', 0], ['undecodable', 1], ['fine', 2], ['mismatch', 2]])
   const prefix = 'The client sent a'
   const seen = problems.map(({ kind, code, frame, message, error }) =>
     [kind, code, frame.data, message, error.message])
-  t.same(seen, [
+  t.strictSame(seen, [
     [
       'opcode', 1007, frames[0], undefined,
       `${prefix} binary message, but this route takes text messages`
@@ -117,7 +117,7 @@ void t.test('a handleInvalid that returns nothing leaves the connection open', a
   const client = await connectAndSend(t, server.url('/'), '{')
   t.equal(await client.ask({ event: 'say', text: 'still here' }), 'still here')
   client.send('[')
-  t.same(await client.closed, { code: 1011, reason: '' }, 'one that throws closes it')
+  t.strictSame(await client.closed, { code: 1011, reason: '' }, 'one that throws closes it')
 })
 
 const circular: Record<string, unknown> = {}
@@ -168,10 +168,10 @@ void t.test("a send schema strips; what it cannot serialize is the handler's err
     })
     const client = await connectAndSend(t, server.url('/'), 'go', 'end')
     t.equal((await client.closed).code, sent === undefined ? 1011 : 1000)
-    t.same(client.received.map((text) => JSON.parse(String(text))), sent ?? [])
+    t.strictSame(client.received.map((text) => JSON.parse(String(text))), sent ?? [])
     await server.app.close()
     const unsendable = ['FST_WEBSOCK_UNSENDABLE', 'before']
-    t.same(reasons, sent === undefined ? unsendable : [undefined, 'after'])
+    t.strictSame(reasons, sent === undefined ? unsendable : [undefined, 'after'])
   }
 })
 

@@ -49,7 +49,7 @@ const neighbours: Readonly<Record<string, Neighbour>> = {
     }),
     async check (t, server) {
       const client = await connect(t, server.url('/cookie'), { headers: { cookie: 'name=ann' } })
-      t.same(client.response.headers['set-cookie'], ['seen=ann; SameSite=Lax'])
+      t.strictSame(client.response.headers['set-cookie'], ['seen=ann; SameSite=Lax'])
       t.equal(await client.next(), 'cookie ann')
     }
   },
@@ -141,7 +141,7 @@ const neighbours: Readonly<Record<string, Neighbour>> = {
     async check (t, server) {
       const [ann, bob] = await Promise.all(['ann', 'bob'].map((user) =>
         connect(t, server.url(`/context?user=${user}`))))
-      t.same([await ann?.next(), await bob?.next()], ['user ann', 'user bob'])
+      t.strictSame([await ann?.next(), await bob?.next()], ['user ann', 'user bob'])
     }
   },
   '@fastify/autoload': {

@@ -129,11 +129,11 @@ for (const [name, { add, use, onlyAfter }] of Object.entries(neighbours)) {
       app.get('/ws', { websocketHandler: echo })
       const server = await listen(app)
       const [mine, other] = [await ask('/ws')(t, server), await use(t, server)]
-      t.same([mine.answer, other.answer], ['hi', 'hi'])
+      t.strictSame([mine.answer, other.answer], ['hi', 'hi'])
       await app.close()
       t.match(await mine.closed, { code: 1012 })
       await other.closed
-      t.same(logs.filter(({ level }) => level > 40), [], 'no error is logged')
+      t.strictSame(logs.filter(({ level }) => level > 40), [], 'no error is logged')
     })
   }
 }

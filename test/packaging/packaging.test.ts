@@ -53,14 +53,14 @@ void t.test('the package', async (t) => {
     const { stdout } = await run(join(modules, '.bin/attw'), [tarball, '--format', 'json'])
     const { analysis, problems } = JSON.parse(stdout)
     t.equal(analysis.types.kind, 'included')
-    t.same(Object.values(problems).flat(), [])
+    t.strictSame(Object.values(problems).flat(), [])
   })
 
   await install(dir, tarball, Object.keys(manifest.dependencies))
 
   await t.test('has the built files, and no sources', async (t) => {
     const files = await readdir(join(dir, 'node_modules/fastify-websock'))
-    t.same(files.sort(), [
+    t.strictSame(files.sort(), [
       'CHANGELOG.md', 'LICENSE', 'README.md', 'SECURITY.md', 'dist', 'docs', 'package.json'
     ])
     const pages = await readdir(join(dir, 'node_modules/fastify-websock/docs/recipes'))
@@ -99,7 +99,7 @@ void t.test('the package', async (t) => {
     const { exports, typesVersions } = manifest
     const entries = Object.entries(exports).flatMap(([name, target]) =>
       typeof target === 'object' && name !== '.' ? [[name.slice(2), [typesOf(target)]]] : [])
-    t.same(typesVersions['*'], Object.fromEntries(entries), 'the same files for node10')
+    t.strictSame(typesVersions['*'], Object.fromEntries(entries), 'the same files for node10')
   })
 
   await t.test('type-checks and runs in every import style', { skip }, async (t) => {
@@ -125,7 +125,7 @@ void t.test('files that were named by their path are there, with the same names'
     'dist/index.js': plugin, 'dist/entry.js': plugin, 'dist/client/index.js': client
   })) {
     const given = require(join(root, file)) as object
-    t.same(Object.keys(names).filter((name) => !(name in given)), [], file)
+    t.strictSame(Object.keys(names).filter((name) => !(name in given)), [], file)
   }
   t.end()
 })

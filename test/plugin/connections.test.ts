@@ -27,7 +27,7 @@ void t.test('an app counts its connections, and closes those of a route', async 
     })
   })
   const count = async (): Promise<unknown> => await (await fetch(server.http('/count'))).json()
-  t.same(await count(), { size: 0, routes: {} })
+  t.strictSame(await count(), { size: 0, routes: {} })
   const clients = []
   const ids: string[] = []
   for (const path of ['/rooms/1', '/v2/chat', '/rooms/2', '/rooms/1']) {
@@ -35,14 +35,14 @@ void t.test('an app counts its connections, and closes those of a route', async 
     clients.push(client)
     ids.push(String(await client.next()))
   }
-  t.same(await count(), { size: 4, routes: { '/rooms/:room': 3, '/v2/chat': 1 } })
+  t.strictSame(await count(), { size: 4, routes: { '/rooms/:room': 3, '/v2/chat': 1 } })
   const listed = [...server.app.websock.connections].map(({ id, ref }) => [id, ref.address])
-  t.same(listed, ids.map((id) => [id, id]), 'in the order of their upgrades')
-  t.same(await (await fetch(server.http('/kick'), { method: 'POST' })).json(), { kicked: 3 })
-  for (const i of [0, 2, 3]) t.same(await clients[i]?.closed, { code: 4001, reason: 'kicked' })
-  t.same(await count(), { size: 1, routes: { '/v2/chat': 1 } })
+  t.strictSame(listed, ids.map((id) => [id, id]), 'in the order of their upgrades')
+  t.strictSame(await (await fetch(server.http('/kick'), { method: 'POST' })).json(), { kicked: 3 })
+  for (const i of [0, 2, 3]) t.strictSame(await clients[i]?.closed, { code: 4001, reason: 'kicked' })
+  t.strictSame(await count(), { size: 1, routes: { '/v2/chat': 1 } })
   clients[1]?.close()
   await clients[1]?.closed
-  t.same(await count(), { size: 0, routes: {} })
+  t.strictSame(await count(), { size: 0, routes: {} })
   release()
 })

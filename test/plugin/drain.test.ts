@@ -37,12 +37,12 @@ void t.test('drain calls handleDrain, closes all connections, and refuses new on
   const drained = server.app.websock.drain({ timeoutMs: 20_000 })
   for (const client of clients) {
     t.equal(await client.next(), 'the server restarts')
-    t.same(await client.closed, { code: 1012, reason: '' })
+    t.strictSame(await client.closed, { code: 1012, reason: '' })
   }
-  t.same(await own.closed, { code: 4001, reason: 'come back' }, 'a handler may stop by itself')
+  t.strictSame(await own.closed, { code: 4001, reason: 'come back' }, 'a handler may stop by itself')
   t.equal(await drained, 0)
-  t.same(server.drains, Array.from({ length: 5 }, () => ({ timeoutMs: 20_000 })))
-  t.same(server.ends, Array.from({ length: 5 }, () => ({ type: 'shutdown' })))
+  t.strictSame(server.drains, Array.from({ length: 5 }, () => ({ timeoutMs: 20_000 })))
+  t.strictSame(server.ends, Array.from({ length: 5 }, () => ({ type: 'shutdown' })))
   const refusal = await refused(server.url('/'))
   t.equal(refusal.status, 503)
   t.equal(refusal.json().code, 'FST_WEBSOCK_DRAINING')
@@ -91,13 +91,13 @@ void t.test('the running callback and handleDrain finish before the close frame'
     await holds
     const ended = end === 'drain' ? server.app.websock.drain() : server.app.close()
     for (let turn = 0; turn < 10; turn++) await nextTurn()
-    t.same(client.received, [], 'nothing is sent while the callback runs')
+    t.strictSame(client.received, [], 'nothing is sent while the callback runs')
     for (const { ref } of all) t.equal(ref.post('info'), false, 'infos are refused')
     server.events.emit('go')
-    t.same(await client.closed, { code: 1012, reason: '' })
-    t.same(client.received, ['stored', 'the server restarts'])
+    t.strictSame(await client.closed, { code: 1012, reason: '' })
+    t.strictSame(client.received, ['stored', 'the server restarts'])
     await ended
-    t.same(server.log, ['handleIn one', 'aborted: false', 'handleDrain', 'terminate shutdown'], end)
+    t.strictSame(server.log, ['handleIn one', 'aborted: false', 'handleDrain', 'terminate shutdown'], end)
     t.equal(countTimers(), timers, 'no timer keeps the process alive')
   }
 })
@@ -115,7 +115,7 @@ void t.test('a running callback may stop, and its peer close, while a drain wait
   closes.close(4000)
   t.equal((await closes.closed).code, 4000)
   server.events.emit('go')
-  t.same(await stops.closed, { code: 4001, reason: 'done' })
+  t.strictSame(await stops.closed, { code: 4001, reason: 'done' })
   t.equal(await drained, 0)
   t.match(server.log.filter((line) => line.startsWith('terminate')).sort().join(), /normal.*remote/)
 })
@@ -127,9 +127,9 @@ void t.test('a drain abandons a callback that never ends after terminateTimeoutM
   client.send('one')
   await holds
   t.equal(await server.app.websock.drain(), 0)
-  t.same(await client.closed, { code: 1012, reason: '' })
-  t.same(client.received, [])
-  t.same(server.log, ['handleIn one', 'terminate shutdown'])
+  t.strictSame(await client.closed, { code: 1012, reason: '' })
+  t.strictSame(client.received, [])
+  t.strictSame(server.log, ['handleIn one', 'terminate shutdown'])
   t.match(server.logs.map(({ err }) => err?.code), ['FST_WEBSOCK_CALLBACK_TIMEOUT'])
   server.events.emit('go')
 })
@@ -153,7 +153,7 @@ void t.test('after timeoutMs the remaining connections are destroyed and counted
   t.ok(performance.now() - from < 20_000)
   t.equal((await polite?.closed)?.code, 1012)
   await Promise.all(silent.map((raw) => raw.ended))
-  t.same(server.ends, Array.from({ length: 4 }, () => ({ type: 'shutdown' })))
+  t.strictSame(server.ends, Array.from({ length: 4 }, () => ({ type: 'shutdown' })))
 })
 
 void t.test('options of a drain are checked', async (t) => {

@@ -71,7 +71,7 @@ for (const [name, fastify] of Object.entries(LOGGERS)) {
       websock.track(what, 'key')
       websock.publish(what, `${what} 2`)
     }
-    t.same(received, UNREADABLE.flatMap(([what]) => [`${what} 1`, `${what} 2`]))
+    t.strictSame(received, UNREADABLE.flatMap(([what]) => [`${what} 1`, `${what} 2`]))
     network.goDown(engine, proxy)
     network.goUp(engine)
     for (const [index] of UNREADABLE.entries()) {

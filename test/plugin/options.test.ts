@@ -35,7 +35,7 @@ void t.test('the errors name the unknown option, and all known options', async (
   t.equal(ofPlugin.code, 'FST_WEBSOCK_UNKNOWN_OPTION')
   t.ok(ofPlugin instanceof TypeError)
   const known = namesIn(ofPlugin.message, /^Unknown option `maxMesageBytes` of fastify-websock\./)
-  t.same(known, [...names].sort(), 'the error lists the options that have a row')
+  t.strictSame(known, [...names].sort(), 'the error lists the options that have a row')
   const { app } = buildApp(t)
   await app.register(websock)
   const websocketOptions = { maxMesageBytes: 1 } as WebsocketOptions
@@ -43,7 +43,7 @@ void t.test('the errors name the unknown option, and all known options', async (
   const ofRoute = await failure(() => app.get('/x', route))
   t.equal(ofRoute.code, 'FST_WEBSOCK_UNKNOWN_OPTION')
   const place = /^Unknown option `maxMesageBytes` in the websocketOptions of GET:\/x\./
-  t.same(namesIn(ofRoute.message, place), [...routeNames].sort())
+  t.strictSame(namesIn(ofRoute.message, place), [...routeNames].sort())
 })
 
 void t.test('a route that requires a subprotocol must have one', async (t) => {

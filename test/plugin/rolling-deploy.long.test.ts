@@ -129,9 +129,9 @@ void t.test(TITLE, { timeout: 120_000 }, async (t) => {
   const sent = clients.reduce((sum, client) => sum + client.sent, 0)
   const twice = [...stored.values()].filter((times) => times > 1).length
   t.comment(`${sent} messages, ${twice} stored more than once; app.close() took ${closeTimes} ms`)
-  t.same(ledger.codes, { 1012: CLIENTS * 4 }, 'every client got 1012, once for each deploy')
-  t.same(Object.keys(ledger.refusals), ['503'], 'clients that reconnected too early got 503')
+  t.strictSame(ledger.codes, { 1012: CLIENTS * 4 }, 'every client got 1012, once for each deploy')
+  t.strictSame(Object.keys(ledger.refusals), ['503'], 'clients that reconnected too early got 503')
   t.equal(ledger.confirmed.size, sent, 'all messages were confirmed in the end')
-  t.same([...ledger.confirmed].filter((message) => !stored.has(message)), [], 'all are stored')
+  t.strictSame([...ledger.confirmed].filter((message) => !stored.has(message)), [], 'all are stored')
   t.equal(ends['shutdown'], CLIENTS * 4, 'terminate ran for each connection that a deploy ended')
 })

@@ -48,12 +48,12 @@ void t.test('plain routes are unchanged', async (t) => {
       /(plain|"statusCode":404})$/.test(text))
   }
   const statuses = [...client.text.matchAll(/HTTP\/1\.1 (\d+)/g)].map(([, status]) => status)
-  t.same(statuses, ['200', '404', '200'], 'over one connection')
+  t.strictSame(statuses, ['200', '404', '200'], 'over one connection')
   const head = await fetch(server.http('/plain'), { method: 'HEAD' })
   const { headers } = head
-  t.same([head.status, headers.get('content-length'), headers.get('upgrade')], [200, '5', null])
+  t.strictSame([head.status, headers.get('content-length'), headers.get('upgrade')], [200, '5', null])
   const body = new Blob(['{"a":1}'], { type: 'application/json' })
   const post = await fetch(server.http('/plain'), { method: 'POST', body })
-  t.same(await post.json(), { a: 1 })
+  t.strictSame(await post.json(), { a: 1 })
   t.equal((await fetch(server.http('/slow'))).status, 503, 'handlerTimeout')
 })

@@ -15,9 +15,9 @@ void t.test('app.close() closes all connections with the shutdown code', async (
     const clients = await Promise.all(paths.map((path) => connect(t, server.url(path))))
     await server.app.close()
     const end = { code: shutdownCode ?? 1012, reason: '' }
-    for (const client of clients) t.same(await client.closed, end)
-    t.same(reasons, Array.from({ length: 3 }, () => ({ type: 'shutdown' })))
-    t.same(server.logs, [])
+    for (const client of clients) t.strictSame(await client.closed, end)
+    t.strictSame(reasons, Array.from({ length: 3 }, () => ({ type: 'shutdown' })))
+    t.strictSame(server.logs, [])
     await t.rejects(connect(t, server.url('/')), { code: 'ECONNREFUSED' })
     await server.app.close()
   }
@@ -32,9 +32,9 @@ void t.test('a drain may take longer than the pluginTimeout of Fastify', async (
   }, { websock: { drain: { batchSize: 1, batchIntervalMs: 2200 } }, fastify })
   const clients = await Promise.all(['/', '/', '/'].map((path) => connect(t, server.url(path))))
   await server.app.close()
-  for (const client of clients) t.same(await client.closed, { code: 1012, reason: '' })
-  t.same(order, ['terminate', 'terminate', 'terminate', 'onClose'])
-  t.same(server.logs, [])
+  for (const client of clients) t.strictSame(await client.closed, { code: 1012, reason: '' })
+  t.strictSame(order, ['terminate', 'terminate', 'terminate', 'onClose'])
+  t.strictSame(server.logs, [])
 })
 
 void t.test('paused and never reading clients do not delay app.close() longer', async (t) => {
@@ -61,8 +61,8 @@ void t.test('paused and never reading clients do not delay app.close() longer', 
   await endings.app.close()
   const ms = performance.now() - from
   t.ok(ms >= 280 && ms < 20_000, `${ms} ms`)
-  t.same(await answering.closed, { code: 1012, reason: '' }, 'a paused client can close')
-  t.same(wire(paused), ['close 1012'])
+  t.strictSame(await answering.closed, { code: 1012, reason: '' }, 'a paused client can close')
+  t.strictSame(wire(paused), ['close 1012'])
   t.equal(endings.ends.length, 4)
   t.ok(endings.ends.every(({ reason }) => reason.type === 'shutdown'))
   t.equal(endings.calls.length, 8)

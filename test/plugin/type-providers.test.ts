@@ -41,12 +41,12 @@ async function checkProvider (t: Test, url: string): Promise<void> {
     { event: 'say', text: 'a', more: 1 }, { event: 'count', n: 2 }, { event: 'count', n: '2' },
     { event: 'count' }, { event: 'say', text: 1 }, { event: 'x' }
   ]) client.send(message)
-  t.same(await client.nextJson(), { event: 'say', text: 'a' }, 'it is stripped when sent')
-  t.same(await client.nextJson(), { event: 'count', n: 2 })
+  t.strictSame(await client.nextJson(), { event: 'say', text: 'a' }, 'it is stripped when sent')
+  t.strictSame(await client.nextJson(), { event: 'count', n: 2 })
   for (const what of [
     '"2" is not an integer', 'a default is not set', '1 is not a string',
     'an unknown event does not match'
-  ]) t.same(await client.nextJson(), { event: 'say', text: 'mismatch' }, what)
+  ]) t.strictSame(await client.nextJson(), { event: 'say', text: 'mismatch' }, what)
 }
 
 const withoutChanges = { coerceTypes: false, useDefaults: false, removeAdditional: false } as const

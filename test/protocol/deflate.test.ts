@@ -35,7 +35,7 @@ void t.test('the first acceptable offer is accepted, as in RFC 7692', async (t) 
     [', permessage-deflate, ', accepted, 15]
   ]
   for (const [offer, header, windowBits] of cases) {
-    t.same(negotiateDeflate(offer), header && { header, windowBits }, offer)
+    t.strictSame(negotiateDeflate(offer), header && { header, windowBits }, offer)
   }
   for (const offer of [
     'permessage-deflate;', 'permessage-deflate; =', 'permessage-deflate; a="b', 'a b',
@@ -132,6 +132,6 @@ void t.test('only messages of at least `threshold` bytes are compressed', async 
     t.equal(raw.text.includes('permessage-deflate'), threshold < Infinity, name)
     const seen = raw.frames().map(({ opcode, compressed }) => `${opcode} ${compressed}`)
     const wanted = sizes.flatMap((size) => [...Array(3).fill(`1 ${size >= threshold}`), '9 false'])
-    t.same(seen, [...wanted, '8 false'], name)
+    t.strictSame(seen, [...wanted, '8 false'], name)
   }
 })

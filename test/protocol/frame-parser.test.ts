@@ -85,11 +85,11 @@ void t.test('frames are parsed in the same way, however the stream is split', as
     const chunks = Array.from({ length: Math.ceil(STREAM.length / size) }, (_none, i) =>
       STREAM.subarray(i * size, (i + 1) * size)
     )
-    t.same(parse(chunks).calls, CALLS, `pieces of ${size}`)
+    t.strictSame(parse(chunks).calls, CALLS, `pieces of ${size}`)
   }
   for (let cut = 0; cut <= STREAM.length; cut++) {
     const { calls } = parse([STREAM.subarray(0, cut), STREAM.subarray(cut)])
-    if (JSON.stringify(calls) !== JSON.stringify(CALLS)) t.same(calls, CALLS, `cut at ${cut}`)
+    if (JSON.stringify(calls) !== JSON.stringify(CALLS)) t.strictSame(calls, CALLS, `cut at ${cut}`)
   }
 })
 
@@ -99,7 +99,7 @@ void t.test('each violation fails with its code, however it is split', async (t)
     for (const cut of [0, 1, 7, bytes.length >> 1, bytes.length - 1]) {
       const { calls } = parse([bytes.subarray(0, cut), bytes.subarray(cut)], options)
       const seen = calls.map((call) => /^fail \d+/.exec(call)?.[0] ?? call.split(' ')[1])
-      t.same(seen, [...messages, `fail ${code}`], `${name}, cut at ${cut}`)
+      t.strictSame(seen, [...messages, `fail ${code}`], `${name}, cut at ${cut}`)
     }
   }
 })
@@ -107,14 +107,14 @@ void t.test('each violation fails with its code, however it is split', async (t)
 void t.test('a message may have 16 384 fragments, and no more', async (t) => {
   const first = frame(1, 'a', { fin: false })
   const rest = Array.from({ length: 16_383 }, () => frame(0, '', { fin: false }))
-  t.same(parse([first, ...rest.slice(1), frame(0, 'z')]).calls, ['text az 2'])
+  t.strictSame(parse([first, ...rest.slice(1), frame(0, 'z')]).calls, ['text az 2'])
   t.match(parse([first, ...rest, frame(0, 'z')]).calls, [/^fail 1008/])
 })
 
 void t.test('a compressed message may be a little longer than the limit', async (t) => {
   const announce = (length: bigint): readonly string[] =>
     parse([frame(2, '', { rsv: 4, length })], { inflates: true }).calls
-  t.same(announce(1010n), [])
+  t.strictSame(announce(1010n), [])
   t.match(announce(1100n), [/^fail 1009/])
 })
 
@@ -132,7 +132,7 @@ void t.test('compressed messages are inflated, whole and in fragments', async (t
     ],
     { inflates: true }
   )
-  t.same(calls, [
+  t.strictSame(calls, [
     `text ${text} 600`,
     'ping p',
     `text ${text} 600`,
@@ -167,7 +167,7 @@ void t.test('a text longer than a string of V8 is too big, whatever the limit', 
   }
   const options = { maxMessageBytes: 2 ** 30 }
   t.match(parse([header(1)], options).calls, [/^fail 1009/])
-  t.same(parse([header(2)], options).calls, [], 'bytes of that length are no problem')
+  t.strictSame(parse([header(2)], options).calls, [], 'bytes of that length are no problem')
 })
 
 /** Returns the position of the first byte with which no text can begin, or -1. */

@@ -26,7 +26,7 @@ void t.test('1 000 refused topics are logged once, and cause one gap', async (t)
   await new Promise((resolve) => setImmediate(resolve))
   t.equal(gaps.length, 1)
   t.ok(gaps[0]! >= 0 && gaps[0]! <= gapAt - began + 1)
-  t.same(other, [], 'a subscriber that missed nothing gets no gap')
+  t.strictSame(other, [], 'a subscriber that missed nothing gets no gap')
   t.equal(refusals().length, 1)
   const again = logs.filter(({ msg }) => msg === 'all topics are subscribed again')
   t.equal(again.length, 1)
@@ -61,7 +61,7 @@ void t.test('a subscriber gets its gap when all its topics are subscribed', asyn
   refuses = false
   await until(() => gaps.length === 3, 'a gap for the listener that waits')
   await turns()
-  t.same(gaps, ['joins', 'leaves', 'waits'])
+  t.strictSame(gaps, ['joins', 'leaves', 'waits'])
 })
 
 void t.test('a connection whose handleGap never ends holds up others for 5 s', async (t) => {
@@ -138,13 +138,13 @@ void t.test('without the broker a node works alone, and its return is a gap', as
   t.notOk(websock.ref(addressOf(b)).post('lost'))
   const received = []
   for (let n = 0; n < 6; n++) received.push(await a.next())
-  t.same(received.sort(), ['info 0', 'info 1', 'info 2', 'info 3', 'info 4', 'to sockets'])
+  t.strictSame(received.sort(), ['info 0', 'info 1', 'info 2', 'info 3', 'info 4', 'to sockets'])
   t.equal(websock.lostPublications, 7)
   const c = await two.join('while it was gone')
   network.goUp()
   // No lost publication arrives.
   for (const client of [a, b, c]) t.equal(await client.next(), 'gap')
-  t.same([gaps.length, gaps[0]! >= 0], [1, true])
+  t.strictSame([gaps.length, gaps[0]! >= 0], [1, true])
   await ready(one, two)
   websock.publish('r', 'again')
   websock.publish('while it was gone', 'there, too')

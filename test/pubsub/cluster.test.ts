@@ -67,7 +67,7 @@ for (const [broker, [program, start]] of Object.entries(BROKERS)) {
         const wanted = expected(left).map(String).sort()
         const received = []
         while (received.length < wanted.length) received.push(String(await client.next()))
-        t.same(received.sort(), wanted)
+        t.strictSame(received.sort(), wanted)
       }
       for (let n = 0; n < 1000; n++) one.app.websock.publish('r', `${n}`)
       for (const client of [b, c]) {
@@ -97,11 +97,11 @@ for (const [broker, [program, start]] of Object.entries(BROKERS)) {
       const [here, there] = [await one.join('r'), await two.join('r')]
       for (const client of [here, there]) {
         t.ok(one.app.websock.ref(addressOf(client)).close(4003, 'kicked'))
-        t.same(await client.closed, { code: 4003, reason: 'kicked' })
+        t.strictSame(await client.closed, { code: 4003, reason: 'kicked' })
       }
       for (const client of [await one.join('r'), await two.join('r')]) {
         t.equal(await one.app.websock.ref(addressOf(client)).replace(), true)
-        t.same(await client.closed, { code: 1008, reason: 'replaced' })
+        t.strictSame(await client.closed, { code: 1008, reason: 'replaced' })
       }
       t.throws(() => one.app.websock.ref(addressOf(far)).close(1006), UNSENDABLE)
     })
@@ -116,7 +116,7 @@ for (const [broker, [program, start]] of Object.entries(BROKERS)) {
         const asked = ask(addressOf(client))
         const [ref] = await client.nextJson<[string]>()
         client.send([70, Number(ref), 'yes'])
-        t.same(await asked, [70, Number(ref), 'yes'])
+        t.strictSame(await asked, [70, Number(ref), 'yes'])
         client.send([ref])
         t.match(await ask(addressOf(client), 20), 'The client did not answer: 20 ms have passed')
         await client.next()
@@ -134,15 +134,15 @@ for (const [broker, [program, start]] of Object.entries(BROKERS)) {
       const [a, b] = [await one.join('r'), await two.join('r')]
       a.send('track ann {"age":1}')
       t.equal(await b.next(), '+ann={"age":1}')
-      t.same([await a.next(), await a.next()].sort(), ['+ann={"age":1}', 'did track ann {"age":1}'])
-      t.same(two.app.websock.presence('r'), [
+      t.strictSame([await a.next(), await a.next()].sort(), ['+ann={"age":1}', 'did track ann {"age":1}'])
+      t.strictSame(two.app.websock.presence('r'), [
         { key: 'ann', meta: { age: 1 }, address: addressOf(a) }
       ])
       one.app.websock.track('r', 'node', 'one')
       t.equal(await b.next(), '+node="one"')
       t.equal(await a.next(), '+node="one"')
       a.send('track ann {"age":2}')
-      t.same([await b.next(), await b.next()], ['-ann', '+ann={"age":2}'])
+      t.strictSame([await b.next(), await b.next()], ['-ann', '+ann={"age":2}'])
       const late = await startNode(t, await createEngine())
       await ready(late)
       t.equal(late.app.websock.presence('r').length, 2, 'a node that is ready knows who is there')
@@ -156,7 +156,7 @@ for (const [broker, [program, start]] of Object.entries(BROKERS)) {
         performance.now() - closedAt < 2500 + pausedMs(),
         'they leave at once, not only after a long silence'
       )
-      t.same(two.app.websock.presence('r'), [])
+      t.strictSame(two.app.websock.presence('r'), [])
     })
   })
 }
@@ -182,7 +182,7 @@ void t.test('an info that cannot be serialized is thrown, and not delivered', as
   }
   websock.publish('r', { constructor: 'end' })
   t.equal(await client.next(), 'info {"constructor":"end"}')
-  t.same(websock.presence('r'), [])
+  t.strictSame(websock.presence('r'), [])
 })
 
 void t.test('a topic is subscribed once for each node, until its last subscriber', async (t) => {
@@ -192,12 +192,12 @@ void t.test('a topic is subscribed once for each node, until its last subscriber
   const topicCalls = (): string[] => engine.calls.filter((call) => /^.t:/.test(call))
   const clients = [await node.join('r'), await node.join('r'), await node.join('s')]
   await ready(node)
-  t.same(topicCalls(), ['+t:r', '+t:s'])
+  t.strictSame(topicCalls(), ['+t:r', '+t:s'])
   clients[0]?.close()
   clients[1]?.send('leave')
   await clients[1]?.next()
   await until(() => topicCalls().length === 3, 'unsubscribed')
-  t.same(topicCalls(), ['+t:r', '+t:s', '-t:r'])
+  t.strictSame(topicCalls(), ['+t:r', '+t:s', '-t:r'])
   const listener = {}
   for (let n = 0; n < 100; n++) {
     node.app.websock.subscribe('fast', listener)
@@ -235,7 +235,7 @@ void t.test('a node that is cut off keeps the others, until it knows who has lef
   const changes = (): string[] => b?.received.map(String)
     .filter((text) => /^[+-]/.test(text)).map((text) => text.replace('=null', '')) ?? []
   await until(() => changes().includes('-cat'), 'cat has left')
-  t.same(changes().sort(), ['+amy', '+ann', '+ben', '+bob', '+cat', '-cat'])
+  t.strictSame(changes().sort(), ['+amy', '+ann', '+ben', '+bob', '+cat', '-cat'])
 })
 
 void t.test('invalid messages from the broker reach no handler', async (t) => {
@@ -299,12 +299,12 @@ void t.test('invalid messages from the broker reach no handler', async (t) => {
   }
   await foreign.publish('t:typed', envelope(1, '{"tick":"no number"}'))
   await foreign.publish('t:typed', envelope(0, '{"tick":7}'))
-  t.same(await typed.nextJson(), { tick: 7 }, 'the valid info arrives, and none before it')
+  t.strictSame(await typed.nextJson(), { tick: 7 }, 'the valid info arrives, and none before it')
   t.equal(checked, 1)
   await foreign.publish('t:r', envelope(0, '"end"'))
   t.equal(await client.next(), 'info end')
   t.equal(node.logs.filter(({ msg }) => /from the broker was dropped/.test(msg)).length, 1)
-  t.same(node.app.websock.presence('r'), [])
+  t.strictSame(node.app.websock.presence('r'), [])
 })
 
 void t.test('a question to a node that is gone, or older, ends', async (t) => {

@@ -238,7 +238,7 @@ for (const [name, { program, start }] of Object.entries(BROKERS)) {
       for (const { nick, topic, answered, failed } of speakers) {
         const numbers = logs[topic]?.get(nick) ?? []
         const wanted = [...answered, ...numbers.filter((n) => failed.includes(n))]
-        t.same(numbers, wanted.sort((a, b) => a - b), `the log has all of ${nick}`)
+        t.strictSame(numbers, wanted.sort((a, b) => a - b), `the log has all of ${nick}`)
       }
     })
   }

@@ -21,23 +21,23 @@ void t.test('a broker without a message is told so, also when it fails at first'
   log.failures = 3
   log.network.goUp()
   await until(() => log.told.length === 2, 'the calls of `lost`')
-  t.same(log.told.sort(), ['3', '4'])
+  t.strictSame(log.told.sort(), ['3', '4'])
 })
 
 void t.test('a message that a replaced master has confirmed is not confirmed', async (t) => {
   const { log, server } = await start(t)
   const client = await join(t, server, '/rooms/a')
   log.drops = 'message'
-  t.same(await server.say('a', 1), ['not confirmed'])
-  t.same(log.told, ['2'])
+  t.strictSame(await server.say('a', 1), ['not confirmed'])
+  t.strictSame(log.told, ['2'])
   t.equal(server.app.websock.stats().kept.unconfirmed, 1)
   log.drops = undefined
   await server.say('a', 2)
-  t.same(await hear(client, 1), [2], 'the topic goes on')
+  t.strictSame(await hear(client, 1), [2], 'the topic goes on')
   log.drops = 'publication'
   t.match(await server.say('a', 3), [/\.4$/], 'what is only late is confirmed')
-  t.same(await hear(client, 1), [3])
-  t.same(log.told, ['2'])
+  t.strictSame(await hear(client, 1), [3])
+  t.strictSame(log.told, ['2'])
 })
 
 void t.test('no error of an engine takes a message into the log', async (t) => {
@@ -70,11 +70,11 @@ void t.test('who follows a topic waits for the broker for a moment', async (t) =
   const closed = { code: 1013, reason: 'broker away' }
   log.network.goDown()
   const comeLate = async (room: string) => (await connect(t, server.url(`/rooms/${room}`))).closed
-  t.same(await comeLate('b'), closed)
+  t.strictSame(await comeLate('b'), closed)
   log.network.goUp()
   // As a server that is stopped, or was replaced.
   log.read = () => new Promise(() => {})
   const startedAt = performance.now()
-  t.same(await Promise.all(['c', 'c', 'c', 'd'].map(comeLate)), Array(4).fill(closed))
+  t.strictSame(await Promise.all(['c', 'c', 'c', 'd'].map(comeLate)), Array(4).fill(closed))
   t.ok(performance.now() - startedAt < 5_000, 'they wait at the same time')
 })

@@ -40,16 +40,16 @@ void t.test('a slow client gets everything, and little waits for it', async (t) 
   slow.socket.pause()
   await server.sayMany()
   const all = Array.from({ length: MANY }, (_, n) => n + 1)
-  t.same(await hear(fast, MANY), all)
+  t.strictSame(await hear(fast, MANY), all)
   t.ok(server.buffered() < 65_536 + 2 * TEXT.length, `${server.buffered()} bytes wait`)
   // A replay of everything, from the beginning, waits for its client as well.
   const replay = await join(t, server, `/large?since=${fast.joined.position}`)
   replay.socket.pause()
   slow.socket.resume()
-  t.same(await hear(slow, MANY), all)
+  t.strictSame(await hear(slow, MANY), all)
   t.ok(server.buffered() < 65_536 + 2 * TEXT.length, `${server.buffered()} bytes wait`)
   replay.socket.resume()
-  t.same(await hear(replay, MANY), all)
+  t.strictSame(await hear(replay, MANY), all)
 })
 
 void t.test('a long replay leaves the event loop to others', async (t) => {
@@ -83,7 +83,7 @@ void t.test('clients whose next message is gone are closed with 1012, in batches
   await server.sayMany()
   for (const { socket } of clients) socket.resume()
   const closed = await Promise.race(clients.map((client) => client.closed.then(() => client)))
-  t.same(await closed.closed, { code: 1012, reason: 'messages missed' })
+  t.strictSame(await closed.closed, { code: 1012, reason: 'messages missed' })
   const last = JSON.parse(String(closed.received.at(-1))) as Heard
   t.equal(last.n, closed.received.length - 1, 'everything up to the last one has arrived')
   t.equal((await join(t, server, `/large?since=${last.position}`)).joined.recovered, false)
@@ -101,7 +101,7 @@ void t.test('maxKeptBytes bounds the memory of all topics; the oldest go first',
   t.ok(bytes <= 20_000 && bytes > 15_000, `${bytes} bytes`)
   t.ok(topics === 10 && messages > 20, `${messages} messages in ${topics} topics`)
   t.equal((await join(t, server, `/rooms/old?since=${first}`)).joined.recovered, false)
-  t.same(await hear(await join(t, server, '/rooms/new 0?last=1'), 1), [100])
+  t.strictSame(await hear(await join(t, server, '/rooms/new 0?last=1'), 1), [100])
 })
 
 void t.test('what a kept topic cannot do is a coded error', async (t) => {
@@ -129,7 +129,7 @@ void t.test('what a kept topic cannot do is a coded error', async (t) => {
     })
   })
   await connect(t, server.url('/wrong'))
-  t.same(errors.map((error) => (error as { code?: string }).code), [
+  t.strictSame(errors.map((error) => (error as { code?: string }).code), [
     ...Array<string>(7).fill('FST_WEBSOCK_KEPT_TOPIC'),
     ...Array<string>(3).fill('FST_WEBSOCK_INVALID_OPTION')
   ])

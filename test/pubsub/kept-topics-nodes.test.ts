@@ -21,17 +21,17 @@ void t.test('a client that comes back to another node gets what it missed', { sk
   t.equal(first.joined.recovered, false)
   const said = await Promise.all([one.say('a', 1, 2, 3), two.say('a', 4, 5, 6)])
   const order = await hear(first, 6)
-  t.same(await hear(other, 6), order, 'all nodes have one order')
-  t.same([...order].sort(), [1, 2, 3, 4, 5, 6])
+  t.strictSame(await hear(other, 6), order, 'all nodes have one order')
+  t.strictSame([...order].sort(), [1, 2, 3, 4, 5, 6])
   await cut(first)
   const since = said.flat()[order.indexOf(3)]
   const again = await join(t, two, `/rooms/a?since=${first.joined.position}`)
-  t.same(await hear(again, 6), order)
-  t.same(again.joined, { event: 'joined', recovered: true, position: first.joined.position })
+  t.strictSame(await hear(again, 6), order)
+  t.strictSame(again.joined, { event: 'joined', recovered: true, position: first.joined.position })
   const unfollowed = await join(t, one, `/rooms/a?since=${said[0][2] ?? since}`)
-  t.same(await hear(unfollowed, 6 - order.indexOf(3) - 1), order.slice(order.indexOf(3) + 1))
+  t.strictSame(await hear(unfollowed, 6 - order.indexOf(3) - 1), order.slice(order.indexOf(3) + 1))
   const newest = await join(t, one, '/rooms/a?last=2')
-  t.same(await hear(newest, 2), order.slice(-2))
+  t.strictSame(await hear(newest, 2), order.slice(-2))
   t.equal((await join(t, one, '/rooms/a?since=nonsense')).joined.recovered, false)
 })
 
@@ -49,19 +49,19 @@ void t.test('followers get what was published while the broker was away', { skip
   })
   const [here, there] = [await join(t, one, '/rooms/a'), await join(t, two, '/rooms/a')]
   await two.say('a', 1)
-  t.same(await hear(here, 1), [1])
+  t.strictSame(await hear(here, 1), [1])
   proxy.targetPort = (await createRedis(t)).port
   proxy.cut()
   await until(() => !one.app.websock.ready(), 'the loss of the broker')
-  t.same(await one.say('a', 0), ['not confirmed'])
+  t.strictSame(await one.say('a', 0), ['not confirmed'])
   t.equal(one.app.websock.stats().kept.unconfirmed, 1)
   for (const path of ['/rooms/b', '/both']) {
     t.equal((await (await connect(t, one.url(path))).closed).code, 1013)
   }
   await two.say('a', 2, 3)
-  t.same(await hear(there, 3), [1, 2, 3])
+  t.strictSame(await hear(there, 3), [1, 2, 3])
   proxy.targetPort = redis.port
-  t.same(await hear(here, 2), [2, 3])
+  t.strictSame(await hear(here, 2), [2, 3])
   t.equal(one.logs.some(({ msg }) => /failed/.test(msg)), false, 'no callback failed')
 })
 
@@ -92,7 +92,7 @@ void t.test('a slow client gets the rest after an outage, and costs the broker l
   t.ok(client.received.length < 200, `${client.received.length} messages before`)
   const before = await countBytes()
   proxy.targetPort = redis.port
-  t.same(await hear(client, 200), numbers)
+  t.strictSame(await hear(client, 200), numbers)
   const cost = (await countBytes() - before) / (200 * text.length)
   t.ok(cost < 4, `${cost} times the bytes of all messages`)
 })
@@ -103,13 +103,13 @@ void t.test('clients are told when Redis has lost its data', { skip }, async (t)
   const [position = ''] = await one.say('a', 1)
   await redis.restart()
   for (const client of clients) {
-    t.same(await client.closed, { code: 1012, reason: 'messages missed' })
+    t.strictSame(await client.closed, { code: 1012, reason: 'messages missed' })
   }
   t.ok(await one.app.websock.engineReady())
   const again = await join(t, one, `/rooms/a?since=${position}`)
   t.equal(again.joined.recovered, false)
   t.match(await two.say('a', 2), [/^[\w.-]{1,64}$/])
-  t.same(await hear(again, 1), [2])
+  t.strictSame(await hear(again, 1), [2])
 })
 
 void t.test('a message that a failover lost is told also to those that never had it', {
@@ -149,7 +149,7 @@ void t.test('clients that come back together cost a few reads', { skip }, async 
     const { recovered } = await client.nextJson<Joined>()
     return { recovered, numbers: await hear(client, 91) }
   }))
-  t.same(heard, clients.map((_, n) =>
+  t.strictSame(heard, clients.map((_, n) =>
     ({ recovered: true, numbers: numbers.slice(n % 10 + 1, n % 10 + 92) })))
   const reads = await countReads() - before
   t.comment(`${reads} reads`)
@@ -172,7 +172,7 @@ void t.test('the first kept topic finds out what Redis cannot keep', { skip }, a
     const { app, logs, say } = await startRedisRooms(t, redis.port)
     const reports = (): unknown[] => logs.filter(({ msg }) => /reports a problem/.test(msg))
     t.ok(await app.websock.engineReady())
-    t.same(reports(), [], 'nothing is kept yet')
+    t.strictSame(reports(), [], 'nothing is kept yet')
     await say('a', 1)
     // The check is over when the engine has stopped.
     if (wanted !== undefined) await until(() => reports().length > 0, prepare.join())
@@ -189,16 +189,16 @@ void t.test('over an engine without a log followers get live messages only', asy
   for (const { app } of [one, two]) await app.websock.engineReady()
   const followed: Joined = { event: 'joined', recovered: false, position: '' }
   const [here, there] = [await join(t, one, '/rooms/a'), await join(t, two, '/rooms/a?last=5')]
-  t.same([here.joined, there.joined], [followed, followed])
+  t.strictSame([here.joined, there.joined], [followed, followed])
   await until(() => two.app.websock.ready() && one.app.websock.ready(), 'the subscriptions')
-  t.same(await one.say('a', 1), [''], 'sent, without a position')
-  for (const client of [here, there]) t.same(await client.nextJson(), { event: 'said', n: 1 })
+  t.strictSame(await one.say('a', 1), [''], 'sent, without a position')
+  for (const client of [here, there]) t.strictSame(await client.nextJson(), { event: 'said', n: 1 })
   // Its callback returns the promise of the broadcast.
   for (const n of [2, 3]) {
     here.send({ n })
-    for (const client of [here, there]) t.same(await client.nextJson(), { event: 'said', n })
+    for (const client of [here, there]) t.strictSame(await client.nextJson(), { event: 'said', n })
   }
-  t.same((await join(t, one, '/rooms/a?last=5&since=abcdef.1')).joined, followed)
+  t.strictSame((await join(t, one, '/rooms/a?last=5&since=abcdef.1')).joined, followed)
   const lines = one.logs.filter(({ msg }) => msg.includes('live messages only'))
   t.equal(lines.length, 1)
   t.equal(one.app.websock.stats().kept.unconfirmed, 0)

@@ -9,19 +9,19 @@ void t.test('a client that comes back gets what it has missed, then live message
   const first = await join(t, server, '/rooms/a')
   t.equal(first.joined.recovered, false, 'a first visit')
   const [one = ''] = await server.say('a', 1)
-  t.same(await first.nextJson(), { event: 'said', n: 1, position: one })
+  t.strictSame(await first.nextJson(), { event: 'said', n: 1, position: one })
   t.match(one, /^[\w.-]{1,64}$/)
   await cut(first)
   await server.say('a', 2, 3)
   const [again, otherTab] = [
     await join(t, server, `/rooms/a?since=${one}`), await join(t, server, `/rooms/a?since=${one}`)
   ]
-  t.same(again.joined, { event: 'joined', recovered: true, position: one })
+  t.strictSame(again.joined, { event: 'joined', recovered: true, position: one })
   await server.say('a', 4)
   again.send({ n: 5 })
-  t.same(await hear(again, 4), [2, 3, 4, 5], 'its own message, too')
-  t.same(await hear(otherTab, 4), [2, 3, 4, 5])
-  t.same(await hear(await join(t, server, `/rooms/a?since=${first.joined.position}`), 5),
+  t.strictSame(await hear(again, 4), [2, 3, 4, 5], 'its own message, too')
+  t.strictSame(await hear(otherTab, 4), [2, 3, 4, 5])
+  t.strictSame(await hear(await join(t, server, `/rooms/a?since=${first.joined.position}`), 5),
     [1, 2, 3, 4, 5], 'a client that never advanced its position')
 })
 
@@ -34,13 +34,13 @@ void t.test('a client with an unknown position is told, and gets the newest ones
   for (const since of ['', 'nonsense', `${old.slice(0, 7)}x`, elsewhere, old]) {
     const client = await join(t, server, `/rooms/a?last=3&since=${since}`)
     t.equal(client.joined.recovered, false, since)
-    t.same(await hear(client, 3), [18, 19, 20])
+    t.strictSame(await hear(client, 3), [18, 19, 20])
     const again = await join(t, server, `/rooms/a?since=${client.joined.position}`)
     t.equal(again.joined.recovered, true, 'it was cut before they arrived')
-    t.same(await hear(again, 3), [18, 19, 20])
+    t.strictSame(await hear(again, 3), [18, 19, 20])
   }
   const { followers, recovered, missed } = server.app.websock.stats().kept
-  t.same({ followers, recovered, missed }, { followers: 11, recovered: 5, missed: 2 })
+  t.strictSame({ followers, recovered, missed }, { followers: 11, recovered: 5, missed: 2 })
   t.equal(server.logs.length, 1)
   t.match(server.logs[0], { missed: 1, messages: 11, msg: /not kept any more/ })
 })
@@ -63,13 +63,13 @@ void t.test('ws.unsubscribe ends it, and a second ws.follow replaces the first',
   const client = await connect(t, server.url('/steps'))
   for (let times = 0; times < 2; times++) {
     t.match(await client.askJson({ since: one }), { event: 'joined', recovered: true })
-    t.same(await hear(client, 1), [2])
+    t.strictSame(await hear(client, 1), [2])
   }
   await server.say('a', 3)
-  t.same(await hear(client, 1), [3], 'once')
-  t.same(await client.askJson({}), { event: 'pong' })
+  t.strictSame(await hear(client, 1), [3], 'once')
+  t.strictSame(await client.askJson({}), { event: 'pong' })
   await server.say('a', 4)
-  t.same(await client.askJson({}), { event: 'pong' })
+  t.strictSame(await client.askJson({}), { event: 'pong' })
   t.equal(server.app.websock.stats().kept.followers, 0)
 })
 
@@ -83,7 +83,7 @@ void t.test('a message with the id of an earlier one is not added again', async 
     say(5, 'ann1'), say(6, ['ann', undefined]), say(7, ['ann', undefined]),
     say(8, ['ann', '1'], 'b')
   ])
-  t.same(await hear(reader, 5), [1, 3, 4, 6, 7])
+  t.strictSame(await hear(reader, 5), [1, 3, 4, 6, 7])
   t.equal(others[0], first)
   t.equal(others[3], others[2])
   t.equal(app.websock.stats().kept.messages, 6)
@@ -122,7 +122,7 @@ void t.test('who lacks a message that a route cannot send is told by another rou
   let { position } = await first.nextJson<Heard>()
   for (const path of ['/old', '/same']) {
     const client = await join(t, server, `${path}?since=${position}`)
-    t.same(client.joined, { event: 'joined', recovered: true, position })
+    t.strictSame(client.joined, { event: 'joined', recovered: true, position })
     await server.say('a', 4)
     position = (await client.nextJson<Heard>()).position
   }

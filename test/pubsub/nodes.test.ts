@@ -19,10 +19,10 @@ void t.test('a publication by a listener arrives after the handled one', async (
   const client = await one.join('r')
   await until(() => websock.ready() && two.app.websock.ready())
   websock.publish('r', 1)
-  t.same([first, second], [[1, 2, 3], [1, 2, 3]], 'within the first call of publish')
+  t.strictSame([first, second], [[1, 2, 3], [1, 2, 3]], 'within the first call of publish')
   for (const n of [1, 2, 3]) t.equal(await client.next(), `info ${n}`)
   await until(() => far.length === 3, 'all publications on the other node')
-  t.same(far, [1, 2, 3])
+  t.strictSame(far, [1, 2, 3])
 })
 
 void t.test('a listener may subscribe and unsubscribe while it is called', async (t) => {
@@ -45,9 +45,9 @@ void t.test('a listener may subscribe and unsubscribe while it is called', async
   }
   for (const listener of [again, other, left]) websock.subscribe('r', listener)
   websock.publish('r', 1)
-  t.same(calls.splice(0), ['again', 'other'])
+  t.strictSame(calls.splice(0), ['again', 'other'])
   websock.publish('r', 2)
-  t.same(calls.sort(), ['again', 'new', 'other'])
+  t.strictSame(calls.sort(), ['again', 'new', 'other'])
 })
 
 const nested = (levels: number): string => `${'['.repeat(levels)}${']'.repeat(levels)}`
@@ -103,7 +103,7 @@ void t.test('app.close() stops the engine when it has taken all publications', a
   await app.websock.engineReady()
   app.websock.publish('news', 1)
   await app.close()
-  t.same(calls, ['published', 'stopped'])
+  t.strictSame(calls, ['published', 'stopped'])
 })
 
 void t.test('engineReady: false after the time, true without an engine', async (t) => {

@@ -17,9 +17,9 @@ void t.test('a tracked entry is seen at once on its node, then on the others', a
   const [a, b] = [cluster.start(), cluster.start()]
   a.track('one', 'ann', 1, { age: 1 })
   a.track('one', 'ann', 2, null)
-  t.same(a.keys('one'), ['ann', 'ann'], 'two connections under one key')
+  t.strictSame(a.keys('one'), ['ann', 'ann'], 'two connections under one key')
   await cluster.pass(1)
-  t.same(b.presence.of('one').map(show), ['ann n1.1 {"age":1}', 'ann n1.2 null'])
+  t.strictSame(b.presence.of('one').map(show), ['ann n1.1 {"age":1}', 'ann n1.2 null'])
   a.track('one', 'ann', 1, { age: 2 })
   a.track('one', 'bob', 3, 1)
   a.untrack('one', 'bob', 3)
@@ -27,9 +27,9 @@ void t.test('a tracked entry is seen at once on its node, then on the others', a
   a.leave(1)
   await cluster.pass(1)
   // Another meta is a leave and a join. An entry of less than a turn is not reported.
-  t.same(b.diffs, ['one +ann={"age":1},ann=null -', 'one +ann={"age":2} -ann', 'one + -ann'])
-  t.same(a.diffs, b.diffs, 'the node itself reports the same')
-  t.same(b.presence.of('two'), [])
+  t.strictSame(b.diffs, ['one +ann={"age":1},ann=null -', 'one +ann={"age":2} -ann', 'one + -ann'])
+  t.strictSame(a.diffs, b.diffs, 'the node itself reports the same')
+  t.strictSame(b.presence.of('two'), [])
 })
 
 void t.test('a node may track as much as it can send to a new node', async (t) => {
@@ -58,13 +58,13 @@ void t.test('a node is forgotten at the fourth silent tick, or when it says good
   await cluster.pass(1)
   cluster.kill(b)
   await cluster.pass(3)
-  t.same(a.keys('one'), ['bob', 'cat'])
+  t.strictSame(a.keys('one'), ['bob', 'cat'])
   await cluster.pass(1)
-  t.same(a.keys('one'), ['cat'])
+  t.strictSame(a.keys('one'), ['cat'])
   c.presence.start()()
   await turn()
   cluster.deliver(a)
-  t.same(a.keys('one'), [])
+  t.strictSame(a.keys('one'), [])
 })
 
 void t.test('invalid messages, and messages for another node, change nothing', async (t) => {
@@ -88,7 +88,7 @@ void t.test('invalid messages, and messages for another node, change nothing', a
     { ...part, version: 9, parts: 0, entries: [entry('x.1')] },
     delta(7, entry('x.1')), delta(0, entry('x.1')), { type: 'ask', of: 'nobody' }
   ]) t.ok(presence.receive('x', body), JSON.stringify(body))
-  t.same(presence.of('one'), [])
+  t.strictSame(presence.of('one'), [])
   for (let n = 0; n < 5000; n++) presence.receive(`x${n}`, delta(1, entry(`x${n}.1`)))
   t.equal(presence.of('one').length, 1023, 'at most 1 024 nodes are known, node x included')
 })
@@ -102,7 +102,7 @@ void t.test('a received meta that is larger or deeper than allowed is refused', 
     const part = { type: 'part', version: 1, part: 0, parts: 1, entries: [entry(json)] }
     t.notOk(presence.receive('x', part))
   }
-  t.same(presence.of('r'), [])
+  t.strictSame(presence.of('r'), [])
   for (const version of [1, 2]) t.ok(presence.receive('x', delta(version, entry(nested(64)))))
   deepStrictEqual(presence.of('r').map(show), [`k x.1 ${nested(64)}`])
 })
@@ -216,7 +216,7 @@ void t.test('entries of other nodes are bounded, and requested when there is roo
   t.ok(incomplete > 0)
   for (let node = 0; node < 5; node++) presence.receive(`x${node}`, { type: 'bye' })
   presence.receive('x19', { type: 'beat', version: 10, hello: false })
-  t.same(asked, ['x19'])
+  t.strictSame(asked, ['x19'])
 })
 
 void t.test('looking up a topic does not get slower with the number of nodes', async (t) => {
@@ -233,7 +233,7 @@ void t.test('looking up a topic does not get slower with the number of nodes', a
   const alone = Math.min(lookUp(), lookUp())
   for (let n = 0; n < 1_000; n++) join(`x${n}`, `topic ${n}`)
   const among = Math.min(lookUp(), lookUp())
-  t.same([presence.of('r').length, presence.of('topic 999').length], [1, 1])
+  t.strictSame([presence.of('r').length, presence.of('topic 999').length], [1, 1])
   t.ok(among < 50 * alone, `${among} ms among 1 000 nodes, ${alone} ms with one`)
 })
 
@@ -243,10 +243,10 @@ void t.test('an entry of one turn is reported if presence() has returned it', as
   a.track('one', 'ann', 1, null)
   a.track('one', 'unseen', 2, null)
   a.untrack('one', 'unseen', 2)
-  t.same(a.keys('one'), ['ann'])
+  t.strictSame(a.keys('one'), ['ann'])
   a.untrack('one', 'ann', 1)
   await cluster.pass(1)
-  t.same(a.diffs, ['one +ann=null -', 'one + -ann'])
+  t.strictSame(a.diffs, ['one +ann=null -', 'one + -ann'])
   a.track('one', 'bob', 1, null)
   await cluster.pass(1)
   a.slow.read('one')
@@ -254,10 +254,10 @@ void t.test('an entry of one turn is reported if presence() has returned it', as
   a.slow.list('one')
   a.track('one', 'bob', 2, null)
   await cluster.pass(1)
-  t.same(a.slow.read('one'), ['bob'], 'a list that was made while bob was away')
+  t.strictSame(a.slow.read('one'), ['bob'], 'a list that was made while bob was away')
   a.track('one', 'bob', 2, 'another meta')
   await cluster.pass(1)
   a.untrack('one', 'bob', 2)
   await cluster.pass(1)
-  t.same(a.slow.read('one'), [], 'bob has left after a change')
+  t.strictSame(a.slow.read('one'), [], 'bob has left after a change')
 })

@@ -48,7 +48,7 @@ void t.test('all messages of one tick arrive in their order', async (t) => {
   ]))
   // Each handler broadcasts, then pushes. Each client gets three broadcasts, and its own message
   // after the broadcast of its own handler.
-  t.same(received, [
+  t.strictSame(received, [
     ['shared x', 'own x', 'shared x', 'shared x'],
     ['shared x', 'shared x', 'own x', 'shared x'],
     ['shared x', 'shared x', 'shared x', 'own x']
@@ -91,7 +91,7 @@ void t.test('a broadcast is serialized once for each route, by schema and codec'
   for (const [i, client] of clients.entries()) {
     for (const text of texts) {
       const data = await client.next()
-      t.same(typeof data === 'string' ? JSON.parse(data) : decode(data), { text }, String(paths[i]))
+      t.strictSame(typeof data === 'string' ? JSON.parse(data) : decode(data), { text }, String(paths[i]))
     }
   }
   t.equal(encoded, texts.length)

@@ -77,7 +77,7 @@ void t.test('a send schema reads on each node what JSON.stringify omits', async 
   websock.broadcast('topic', pingFrame('hello'))
   websock.broadcast('topic', { by: new Player(), error })
   for (const { client, pinged } of clients) {
-    t.same(await client.nextJson(), {
+    t.strictSame(await client.nextJson(), {
       by: { name: 'ann' }, error: { message: 'late', code: 'E_LATE' }
     })
     t.equal(String(await pinged), 'hello')
@@ -107,13 +107,13 @@ void t.test('other nodes get what JSON has of an info, and a warning names the r
   for (const [info, elsewhere, warning] of rows) {
     for (let i = 0; i < 2; i++) here.app.websock.publish('infos', info)
     await until(() => there.infos.length === 2, warning)
-    t.same(here.infos.splice(0), [show(info), show(info)])
-    t.same(there.infos.splice(0), [show(elsewhere), show(elsewhere)])
+    t.strictSame(here.infos.splice(0), [show(info), show(info)])
+    t.strictSame(there.infos.splice(0), [show(elsewhere), show(elsewhere)])
     t.equal(here.logs.filter(({ msg }) => msg.includes(warning)).length, 1, warning)
   }
   const refused = [reply, undefined, 5n, { id: 5n }, circle, { get name () { throw new Error() } }]
   for (const info of refused) t.notOk(tries(() => here.app.websock.publish('infos', info)))
-  t.same(here.infos, [])
+  t.strictSame(here.infos, [])
 })
 
 void t.test('an info with a date matches the schema of its JSON', async (t) => {
@@ -130,7 +130,7 @@ void t.test('an info with a date matches the schema of its JSON', async (t) => {
   const sent = [{ at: new Date(0) }, new Deadline()]
   for (const info of sent) nodes[0].app.websock.publish('topic', info)
   await until(() => infos.every((seen) => seen.length === 2), 'both infos on both nodes')
-  t.same(infos, [sent, sent])
+  t.strictSame(infos, [sent, sent])
   t.equal((infos[1]?.[1] as Deadline).year, 1970)
 })
 
@@ -150,8 +150,8 @@ void t.test('an older node gets plain JSON, also when it is not known yet', asyn
   const publish = async (): Promise<void> => {
     for (const value of values) websock.publish('infos', value)
     await until(() => nodes.every(({ infos }) => infos.length === values.length), 'all infos')
-    for (const { infos } of nodes) t.same(infos.splice(0), values.map(show))
-    t.same(readBodies(), [{ at: '1970-01-01T00:00:00.000Z' }, [{ 0: 0 }], [null], { n: 1 }])
+    for (const { infos } of nodes) t.strictSame(infos.splice(0), values.map(show))
+    t.strictSame(readBodies(), [{ at: '1970-01-01T00:00:00.000Z' }, [{ 0: 0 }], [null], { n: 1 }])
   }
   network.goDown(engine)
   network.goUp(engine)

@@ -98,5 +98,5 @@ void t.test('an app without kept topics needs no more of Redis than before', asy
   t.ok(await app.websock.engineReady())
   app.websock.subscribe('a', {})
   t.ok(await app.websock.subscriptionReady('a'))
-  t.same(logs, [])
+  t.strictSame(logs, [])
 })

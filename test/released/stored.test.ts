@@ -101,7 +101,7 @@ for (const [name, Database] of DATABASES.size > 0 ? DATABASES : [['SQLite', unde
     const positions = storedInFile.positions[1] as string[]
     const again = positions.slice(1).map((_, n) =>
       websock.broadcast(topicOf(1), { event: 'again' }, { id: ['stored', `${n}`] }))
-    t.same(await Promise.all(again), positions.slice(1), 'ids are known')
+    t.strictSame(await Promise.all(again), positions.slice(1), 'ids are known')
     await continueAll(t, new Map([['plain', server]]), storedInFile.positions)
   })
 }
@@ -124,15 +124,15 @@ async function continueAll (
         const recovered = missed <= lives
         t.match(await next(client), { event: 'joined', recovered }, `after message ${after}`)
         const first = recovered ? after : messages.length - Math.min(2, lives)
-        for (const message of numbered.slice(first)) t.same(await next(client), message)
+        for (const message of numbered.slice(first)) t.strictSame(await next(client), message)
         return client
       }))
       const position = await server.app.websock.broadcast(topicOf(i), { event: 'new' })
       const added = { event: 'new', [field]: position }
-      for (const client of clients) t.same(await next(client), added, 'nothing else came')
+      for (const client of clients) t.strictSame(await next(client), added, 'nothing else came')
       const late = await follow(t, server, i, positions.at(-1))
       t.match(await next(late), { event: 'joined', recovered: true })
-      t.same(await next(late), added, 'a new message continues the log')
+      t.strictSame(await next(late), added, 'a new message continues the log')
     })
   }
 }

@@ -19,7 +19,7 @@ void t.test('each released name is there, with its members, defaults and labels'
   const text = readFileSync(join(__dirname, 'surface.txt'), 'utf8')
   for (const [name, words] of parse(text.trimEnd().split('\n'))) {
     const missing = [...words].filter((word) => today.get(name)?.has(word) !== true)
-    t.same(missing, [], name)
+    t.strictSame(missing, [], name)
   }
 })
 
@@ -48,5 +48,5 @@ void t.test('the program of each release compiles', async (t) => {
     exactOptionalPropertyTypes: true,
     noUncheckedIndexedAccess: true
   })
-  for (const path of paths) t.same(errorsOf(path), [], path)
+  for (const path of paths) t.strictSame(errorsOf(path), [], path)
 })

@@ -40,10 +40,10 @@ void t.test('a connection is published, counted and logged, without its secrets'
     headers: { cookie: 'session=secret-cookie', authorization: 'Bearer secret-bearer' }
   }), await connect(t, url('/rooms/2'))]
   one.send('secret')
-  t.same([await one.next(), await one.next()], ['secret', 'secret'])
+  t.strictSame([await one.next(), await one.next()], ['secret', 'secret'])
   const { routes, heldReaders, slowPeers, longMailboxes, engine } = app.websock.stats()
-  t.same(Object.keys(routes).sort(), ['/quiet', route])
-  t.same(routes['/quiet']?.connections, NONE)
+  t.strictSame(Object.keys(routes).sort(), ['/quiet', route])
+  t.strictSame(routes['/quiet']?.connections, NONE)
   t.match(routes[route], {
     connections: { opening: 0, open: 2, closing: 0 },
     accepted: 2,
@@ -55,18 +55,18 @@ void t.test('a connection is published, counted and logged, without its secrets'
     callbacks: { handleIn: { calls: 1, failures: 0 }, init: { calls: 2 } }
   })
   t.ok((routes[route]?.callbacks.handleIn?.ms ?? 0) > 0)
-  t.same([heldReaders, slowPeers, longMailboxes], Array(3).fill({ count: 0, first: [] }))
+  t.strictSame([heldReaders, slowPeers, longMailboxes], Array(3).fill({ count: 0, first: [] }))
   t.equal(engine, undefined)
   one.close(4001, 'bye')
   two.socket.terminate()
   await reaches(6)
   const id = received[0]?.[1]['id']
   const own = received.filter(([, message]) => message['id'] === id)
-  t.same(own.map(([name]) => name), names)
+  t.strictSame(own.map(([name]) => name), names)
   const [accepted, opened, closed] = own.map(([, message]) => message) as Message[]
   t.match(accepted, { route, request: { url: '/rooms/secret-room?token=secret-query' } })
-  t.same(Object.keys(opened ?? {}).sort(), ['id', 'route', 'server'])
-  t.same([opened?.['server'] === app, closed?.['server'] === app], [true, true])
+  t.strictSame(Object.keys(opened ?? {}).sort(), ['id', 'route', 'server'])
+  t.strictSame([opened?.['server'] === app, closed?.['server'] === app], [true, true])
   const end = {
     route,
     type: 'remote',
@@ -79,7 +79,7 @@ void t.test('a connection is published, counted and logged, without its secrets'
   }
   const { server: _server, durationMs, ...counts } = closed ?? {}
   t.type(durationMs, 'number')
-  t.same(counts, { id, error: undefined, ...end })
+  t.strictSame(counts, { id, error: undefined, ...end })
   await until(() => app.websock.connections.size === 0, 'no end')
   t.match(app.websock.stats().routes[route],
     { connections: NONE, closed: { remote: { 4001: 1, 1006: 1 } } })
@@ -87,7 +87,7 @@ void t.test('a connection is published, counted and logged, without its secrets'
     logs.filter(({ msg, websocket }) => websocket === id && msg.startsWith('websocket '))
   await until(() => lines().length === 2, 'no line about the end')
   const reqId = logs.find(({ msg }) => msg === 'incoming request')?.['reqId']
-  t.same(lines().map(({ time, pid, hostname, durationMs, ...rest }) => rest), [
+  t.strictSame(lines().map(({ time, pid, hostname, durationMs, ...rest }) => rest), [
     { level: 20, msg: 'websocket opened', websocket: id, reqId, route },
     { level: 30, msg: 'websocket closed', websocket: id, reqId, ...end }
   ])
@@ -124,14 +124,14 @@ void t.test('refusals and failures are published with their reason, and counted'
     await refused(url(path), path === '/?n=1' ? { origin } : {})
   }
   const refusals = received.splice(0).map(([, message]) => message)
-  t.same(refusals.map(({ route, statusCode, code }) => [route, statusCode, code]), [
+  t.strictSame(refusals.map(({ route, statusCode, code }) => [route, statusCode, code]), [
     ['/', 403, 'FST_WEBSOCK_ORIGIN_REFUSED'], ['/', 400, 'FST_ERR_VALIDATION'],
     ['/slow', 503, 'FST_WEBSOCK_UPGRADE_TIMEOUT'], ['/hook', 401, ''], ['', 404, '']
   ])
   t.equal(refusals[0]?.['request'].url, '/?n=1')
   await until(() => app.websock.stats().upgradesPending === 0, 'an upgrade is still pending')
   const { routes, upgradesRefused } = app.websock.stats()
-  t.same([routes['/']?.refused, routes['/hook']?.refused, upgradesRefused],
+  t.strictSame([routes['/']?.refused, routes['/hook']?.refused, upgradesRefused],
     [{ FST_ERR_VALIDATION: 1, FST_WEBSOCK_ORIGIN_REFUSED: 1 }, { 401: 1 }, { 404: 1 }])
 
   const client = await connect(t, url('/?n=1'))
@@ -140,7 +140,7 @@ void t.test('refusals and failures are published with their reason, and counted'
   }
   await client.closed
   await reaches(6)
-  t.same(received.map(([name, { kind, callback, error }]) =>
+  t.strictSame(received.map(([name, { kind, callback, error }]) =>
     [name, kind ?? callback, error?.message]), [
     ...['undecodable', 'mismatch', 'mismatch', 'opcode'].map((kind) =>
       ['message:refused', kind, undefined]),
@@ -148,7 +148,7 @@ void t.test('refusals and failures are published with their reason, and counted'
     ['callback:failed', 'terminate', 'terminate fails']
   ])
   const { messagesRefused, callbacks } = app.websock.stats().routes['/'] ?? {}
-  t.same(messagesRefused, { undecodable: 1, mismatch: 2, opcode: 1 })
+  t.strictSame(messagesRefused, { undecodable: 1, mismatch: 2, opcode: 1 })
   t.equal(callbacks?.handleIn?.calls, 5)
 })
 
@@ -170,7 +170,7 @@ void t.test('paused and resumed reading, and a slow peer, are published', async 
   client.send('hold')
   await reaches(4)
   client.socket.terminate()
-  t.same(received.map(([name, { by, slowPeer, route }]) => [name, by ?? slowPeer, route]), [
+  t.strictSame(received.map(([name, { by, slowPeer, route }]) => [name, by ?? slowPeer, route]), [
     ['reading:paused', 'handler', '/'],
     ['reading:resumed', 'handler', '/'],
     ['peer:slow', 'drop', '/'],
@@ -188,13 +188,13 @@ void t.test('an engine that connects, disconnects and has a gap is published', a
   network.goDown()
   network.goUp()
   await reaches(4)
-  t.same(received.map(([name, { engine }]) => `${name} ${engine}`), [
+  t.strictSame(received.map(([name, { engine }]) => `${name} ${engine}`), [
     'engine:up memory', 'engine:down memory', 'engine:up memory', 'engine:gap memory'
   ])
   const { node, topics, ms } = received[3]?.[1] ?? {}
   t.type(node, 'string')
   t.equal(node, received[0]?.[1]['node'])
-  t.same([topics, typeof ms], [3, 'number'], 'the topic, the node and presence')
+  t.strictSame([topics, typeof ms], [3, 'number'], 'the topic, the node and presence')
   const engine = { name: 'memory', connected: true, ready: true, outages: 1, gaps: 1 }
   t.match(app.websock.stats().engine, engine)
 })
@@ -233,7 +233,7 @@ void t.test('callbacks are traced as by traceSync and tracePromise', async (t) =
   await client.closed
   await until(() => events.some((event) => event === 'end terminate /'), 'no terminate')
   const guarded = ['start guard /', 'end guard /', 'start handleIn /']
-  t.same(events, [
+  t.strictSame(events, [
     'start handleGap /', 'end handleGap / gap',
     ...guarded, 'end handleIn / now',
     ...guarded, 'end handleIn /', 'asyncStart handleIn / later', 'asyncEnd handleIn / later',
@@ -264,10 +264,10 @@ void t.test('a subscriber that throws is an uncaught exception, and harms nobody
   const client = await connect(t, url('/'))
   t.equal(await client.ask('still here'), 'still here')
   client.close(4000)
-  t.same(await client.closed, { code: 4000, reason: '' })
+  t.strictSame(await client.closed, { code: 4000, reason: '' })
   await until(() => app.websock.connections.size === 0, 'no end')
   await until(() => caught.length >= 5, 'the exceptions do not come')
-  t.same([...new Set(caught)], ['a subscriber'])
+  t.strictSame([...new Set(caught)], ['a subscriber'])
 })
 
 const DEBUG = 20
@@ -290,7 +290,7 @@ void t.test('the level and the fields are options, also of a route', async (t) =
     await client.closed
   }
   await until(() => logs.some(({ msg }) => msg === 'websocket closed'), 'no line about the end')
-  t.same(logs.filter(isAboutWebsocket).map(({ time, pid, hostname, reqId, websocket, ...rest }) =>
+  t.strictSame(logs.filter(isAboutWebsocket).map(({ time, pid, hostname, reqId, websocket, ...rest }) =>
     rest), [
     { level: DEBUG, msg: 'websocket opened', route: '/warned' },
     { level: WARN, msg: 'websocket closed', route: '/warned', code: 1000 }
@@ -310,7 +310,7 @@ void t.test('the line has the code of an error, but not its text', async (t) => 
     await endAfter(t, url('/'), 'x', 'y')
     const end = (): LogLine | undefined => logs.find(({ msg }) => msg === 'websocket closed')
     await until(() => end() !== undefined, 'the connection has no line')
-    t.same([end()?.['type'], end()?.['code'], end()?.['error']], ['error', ...expected])
+    t.strictSame([end()?.['type'], end()?.['code'], end()?.['error']], ['error', ...expected])
     t.notMatch(JSON.stringify(end()), /secret/)
   }
 })
@@ -352,15 +352,15 @@ void t.test('what the client did wrong is logged, without its messages and heade
     logs.length = 0
     const headers = { Cookie: 'session=secret', Authorization: 'Bearer secret' }
     const raw = (await connectRaw(t, port)).write(handshake('/?token=t0ken', headers)).write(bytes)
-    t.same(await wireUntilClose(raw), [end])
+    t.strictSame(await wireUntilClose(raw), [end])
     raw.socket.destroy()
     await until(() => logs.some(({ msg }) => msg === 'websocket closed'), end)
     t.match(logs.find(({ msg }) => msg === 'websocket closed'), { problem })
     const linesWith = (word: string): string[] =>
       logs.filter((line) => JSON.stringify(line).includes(word)).map(({ msg }) => msg)
-    t.same(linesWith('secret'), [])
-    t.same(linesWith('t0ken'), ['incoming request'], 'Fastify logs the URL')
+    t.strictSame(linesWith('secret'), [])
+    t.strictSame(linesWith('t0ken'), ['incoming request'], 'Fastify logs the URL')
     t.equal(linesWith('10.1.2.3').length, problem === undefined ? 1 : 0)
-    t.same(linesWith('request completed'), [], 'an upgrade is none')
+    t.strictSame(linesWith('request completed'), [], 'an upgrade is none')
   }
 })

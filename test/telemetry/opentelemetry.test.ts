@@ -80,7 +80,7 @@ void t.test('each callback is a root span that is linked to the upgrade', async 
   const named = (name: string): Span[] => spans.filter((span) => span.name === name)
   const [request] = named('request')
   const callbacks = spans.filter(({ name }) => name.endsWith(' /rooms/:room'))
-  t.same(callbacks.map(({ name }) => name), [
+  t.strictSame(callbacks.map(({ name }) => name), [
     'init /rooms/:room', 'handleIn /rooms/:room', 'handleIn /rooms/:room', 'terminate /rooms/:room'
   ])
   t.ok(request)
@@ -94,7 +94,7 @@ void t.test('each callback is a root span that is linked to the upgrade', async 
   t.equal(new Set(callbacks.map(({ trace }) => trace)).size, 4)
   const [query] = named('query')
   t.equal(query?.parent, callbacks[1]?.id, 'a span within a callback is its child')
-  t.same(callbacks.map(({ status }) => status), [
+  t.strictSame(callbacks.map(({ status }) => status), [
     undefined, undefined, 'RangeError: too far', undefined
   ])
 })

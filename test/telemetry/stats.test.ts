@@ -47,7 +47,7 @@ void t.test('counts connections in an async init, and not those whose init fails
   const { route, untilEnded } = read(server)
   const client = await connect(t, server.url('/slow'))
   await until(() => route('/slow').callbacks?.init?.calls === 1, 'no init')
-  t.same(route('/slow').connections, { ...none, opening: 1 })
+  t.strictSame(route('/slow').connections, { ...none, opening: 1 })
   go()
   await until(() => route('/slow').connections?.open === 1, 'not open')
   client.close()
@@ -57,8 +57,8 @@ void t.test('counts connections in an async init, and not those whose init fails
   await leaving.closed
   go()
   await untilEnded()
-  t.same(route('/slow').connections, none)
-  t.same(await (await connect(t, server.url('/broken'))).closed, { code: 1011, reason: '' })
+  t.strictSame(route('/slow').connections, none)
+  t.strictSame(await (await connect(t, server.url('/broken'))).closed, { code: 1011, reason: '' })
   await untilEnded()
   t.match(route('/broken'), {
     connections: none,
@@ -148,7 +148,7 @@ void t.test('takes no longer with 10 000 connections', { timeout: 240_000 }, asy
   }
   await until(() => route().connections?.open === 10_000, 'not all are open')
   const { heldReaders, subscriptions } = stats()
-  t.same([heldReaders.count, heldReaders.first.length, subscriptions], [1000, 10, 10_000])
+  t.strictSame([heldReaders.count, heldReaders.first.length, subscriptions], [1000, 10, 10_000])
   const ms = Math.min(measure(), measure(), measure())
   t.ok(ms < 1000, `${ms} ms for 1 000 calls: less than 1 ms each`)
 })
@@ -183,13 +183,13 @@ void t.test('counts timeouts by kind, and dropped infos', async (t) => {
   await until(() => route('/dead').closed?.timeout !== undefined, 'not dead')
   await untilEnded()
   const timeouts = { dead: 0, idle: 0, callback: 0, close: 0 }
-  t.same(route('/idle').timeouts, { ...timeouts, idle: 1 })
-  t.same(route('/dead').timeouts, { ...timeouts, dead: 1 })
+  t.strictSame(route('/idle').timeouts, { ...timeouts, idle: 1 })
+  t.strictSame(route('/dead').timeouts, { ...timeouts, dead: 1 })
   // `initTimeoutMs`, then `terminateTimeoutMs` for the running init.
-  t.same(route('/init').timeouts, { ...timeouts, callback: 2 })
-  t.same(route('/close').timeouts, { ...timeouts, close: 1 }, 'not the client that answered')
+  t.strictSame(route('/init').timeouts, { ...timeouts, callback: 2 })
+  t.strictSame(route('/close').timeouts, { ...timeouts, close: 1 }, 'not the client that answered')
   const infos = await connect(t, server.url('/infos'))
-  t.same([await infos.next(), await infos.next()], ['0', '1'])
+  t.strictSame([await infos.next(), await infos.next()], ['0', '1'])
   t.equal(route('/infos').infosDropped, 3)
 })
 
@@ -211,7 +211,7 @@ void t.test('broadcasts are counted for each connection that they are sent to', 
   const { stats, route } = read(server)
   const clients = await Promise.all([1, 2, 3].map(() => connect(t, server.url('/'))))
   for (const message of ['one', 'two']) server.app.websock.broadcast('all', message)
-  for (const client of clients) t.same([await client.next(), await client.next()], ['one', 'two'])
+  for (const client of clients) t.strictSame([await client.next(), await client.next()], ['one', 'two'])
   t.match(route(), { messagesSent: 6, bytesSent: 6 * 5 })
   t.match(stats(), { topics: 1, subscriptions: 3, presence: { here: 0, nodes: 1 } })
 })
@@ -221,5 +221,5 @@ void t.test('docs/observing.md has each field', async (t) => {
   const table = /^## Counts[^]*?^## Metrics/m.exec(readPage('docs/observing.md'))?.[0] ?? ''
   const fields = [...Object.keys(stats()), ...Object.keys(route())]
   t.ok(fields.length > 20)
-  t.same(fields.filter((name) => !new RegExp(`\`[^\`]*\\b${name}\\b[^\`]*\``).test(table)), [])
+  t.strictSame(fields.filter((name) => !new RegExp(`\`[^\`]*\\b${name}\\b[^\`]*\``).test(table)), [])
 })

@@ -72,22 +72,22 @@ async function build (t: Test) {
 void t.test('each step resolves with its messages; the state can be read', async (t) => {
   await using driven = await drive(counter, { params, query: { tag: ['x', 'y'], from: 5 } })
   const { step, n }: { step: number, n: number } = driven.state
-  t.same({ step, n }, { step: 2, n: 5 }, 'params are converted, as those of a URL are')
-  t.same(driven.sent, [{ event: 'hello', text: 'a b/c x,y 127.0.0.1' }])
-  t.same(await driven.receive({ event: 'add', n: 3 }), [{ event: 'sum', n: 8 }])
-  t.same(await driven.post('late'), [{ event: 'late' }])
-  t.same(await driven.ping('x'), [{ event: 'ping' }])
-  t.same(await driven.drain({ timeoutMs: 7 }), [{ event: 'drain', n: 7 }])
-  t.same(await driven.gap({ ms: 8 }), [{ event: 'gap', n: 8 }])
+  t.strictSame({ step, n }, { step: 2, n: 5 }, 'params are converted, as those of a URL are')
+  t.strictSame(driven.sent, [{ event: 'hello', text: 'a b/c x,y 127.0.0.1' }])
+  t.strictSame(await driven.receive({ event: 'add', n: 3 }), [{ event: 'sum', n: 8 }])
+  t.strictSame(await driven.post('late'), [{ event: 'late' }])
+  t.strictSame(await driven.ping('x'), [{ event: 'ping' }])
+  t.strictSame(await driven.drain({ timeoutMs: 7 }), [{ event: 'drain', n: 7 }])
+  t.strictSame(await driven.gap({ ms: 8 }), [{ event: 'gap', n: 8 }])
   const joins = [{ key: 'ann', meta: null, address: 'x' }]
-  t.same(await driven.presence({ topic: 'a', joins, leaves: [] }), [
+  t.strictSame(await driven.presence({ topic: 'a', joins, leaves: [] }), [
     { event: 'joined', text: 'ann' }
   ])
   driven.app.websock.broadcast(params.room, { event: 'news' })
-  t.same(await driven.settled(), [{ event: 'news' }])
+  t.strictSame(await driven.settled(), [{ event: 'news' }])
   t.equal(driven.end, undefined)
   // @ts-expect-error -- no info of the route
-  t.same(await driven.post('other'), [{ event: 'other' }])
+  t.strictSame(await driven.post('other'), [{ event: 'other' }])
 })
 
 void t.test('a diff of presence says who is new and who is gone', async (t) => {
@@ -104,21 +104,21 @@ void t.test('a diff of presence says who is new and who is gone', async (t) => {
     await driven.presence({ topic: 'room', joins: ann(joins), leaves: ann(leaves) })
   }
   await driven.presence({ topic: 'room', joins: [{ ...ann('3')[0]!, first: false }], leaves: [] })
-  t.same(told, ['true', 'false', 'false,false', 'false', 'true', 'false'])
+  t.strictSame(told, ['true', 'false', 'false,false', 'false', 'true', 'false'])
 })
 
 void t.test('advance moves the time, timer by timer', async (t) => {
   await using driven = await drive(counter, { params })
   t.equal(driven.state.n, 0, 'defaults are filled in')
-  t.same(await driven.advance(999), [])
-  t.same(await driven.advance(1), [{ event: 'tick' }])
-  t.same(await driven.receive({ event: 'later' }), [])
-  t.same(await driven.advance(2000), [
+  t.strictSame(await driven.advance(999), [])
+  t.strictSame(await driven.advance(1), [{ event: 'tick' }])
+  t.strictSame(await driven.receive({ event: 'later' }), [])
+  t.strictSame(await driven.advance(2000), [
     { event: 'late' }, { event: 'later still' }, { event: 'tick' }, { event: 'tick' }
   ])
   t.equal(driven.state.n, 6)
-  t.same(await driven.receive({ event: 'stop' }), [{ event: 'bye' }])
-  t.same(await driven.advance(10_000), [], 'timers end with the connection')
+  t.strictSame(await driven.receive({ event: 'stop' }), [{ event: 'bye' }])
+  t.strictSame(await driven.advance(10_000), [], 'timers end with the connection')
   for (const ms of [Infinity, NaN, -1]) {
     await t.rejects(driven.advance(ms), { code: 'FST_WEBSOCK_INVALID_OPTION' }, `${ms}`)
   }
@@ -135,7 +135,7 @@ void t.test('the end: its reason, its close frame and terminate', async (t) => {
     await using driven = await drive(counter, { params })
     await driven.receive(message as never)
     t.match(driven.end, end)
-    t.same(Object.values(await driven.closed), closed)
+    t.strictSame(Object.values(await driven.closed), closed)
     t.match(ended, [end])
     await t.rejects(driven.post('tick'), /the mailbox refused the info/)
     await t.rejects(driven.gap({ ms: 1 }), /or the connection has ended/)
@@ -143,10 +143,10 @@ void t.test('the end: its reason, its close frame and terminate', async (t) => {
   }
   await using left = await drive(counter, { params })
   await left.disconnect(4001, 'bye')
-  t.same(left.end, { type: 'remote', code: 4001, reason: 'bye' })
+  t.strictSame(left.end, { type: 'remote', code: 4001, reason: 'bye' })
   await using cut = await drive(counter, { params })
   await cut.cut()
-  t.same(cut.end, { type: 'remote', code: 1006, reason: '' })
+  t.strictSame(cut.end, { type: 'remote', code: 1006, reason: '' })
   await using raw = await drive(counter, { params })
   await raw.receiveRaw(Buffer.from('x'))
   t.match(await raw.closed, { code: 1007 })
@@ -168,11 +168,11 @@ void t.test('the hooks of a given app run, and its connections share one time', 
   const one = await drive(counter, { app, params, headers })
   const two = await drive(counter, { app, params, headers })
   app.websock.broadcast(params.room, { event: 'news' })
-  t.same(await one.settled(), [{ event: 'news' }])
+  t.strictSame(await one.settled(), [{ event: 'news' }])
   await one.advance(1000)
-  t.same(await two.settled(), [{ event: 'news' }, { event: 'tick' }])
+  t.strictSame(await two.settled(), [{ event: 'news' }, { event: 'tick' }])
   await app.close()
-  t.same([one.end, two.end], [{ type: 'shutdown' }, { type: 'shutdown' }])
+  t.strictSame([one.end, two.end], [{ type: 'shutdown' }, { type: 'shutdown' }])
 })
 
 void t.test('mistakes in a test are errors', async (t) => {
@@ -215,14 +215,14 @@ void t.test('the client takes the codecs of a route', async (t) => {
     }
   })
   await using list = await drive(route, { codec })
-  t.same(await list.receiveRaw('1 5'), [1, 2, 5, 6])
+  t.strictSame(await list.receiveRaw('1 5'), [1, 2, 5, 6])
   await using mixed = await drive(route, { codec, subprotocols: ['mixed'] })
-  t.same([await mixed.receive(4), await mixed.receive(50)], [[8], [100]])
+  t.strictSame([await mixed.receive(4), await mixed.receive(50)], [[8], [100]])
   const app = await build(t)
   app.get('/', route)
   await using client = await connect(app, '/', { codec })
   client.sendRaw('7')
-  t.same([client.subprotocol, await client.next(), await client.next()], ['list', 7, 8])
+  t.strictSame([client.subprotocol, await client.next(), await client.next()], ['list', 7, 8])
 })
 
 void t.test('a step waits for a callback beside a task that asks', async (t) => {
@@ -259,11 +259,11 @@ void t.test('a test answers the questions of a handler', async (t) => {
   await using driven = await drive(asking)
   const [question] = await driven.receive({ event: 'delete' })
   t.match(question, { event: 'confirm', ref: String })
-  t.same(await driven.receive({ allow: true, ref: question?.ref }), [])
-  t.same(answers.pop(), { allow: true })
+  t.strictSame(await driven.receive({ allow: true, ref: question?.ref }), [])
+  t.strictSame(answers.pop(), { allow: true })
   await driven.receive({ event: 'delete' })
   await driven.advance(9_999)
-  t.same(answers, [])
+  t.strictSame(answers, [])
   await driven.advance(1)
   t.match(answers.pop(), /10000 ms have passed/)
   await using client = await connect<typeof asking>(driven.app, '/')
@@ -271,5 +271,5 @@ void t.test('a test answers the questions of a handler', async (t) => {
   const { ref } = await client.next('confirm')
   client.send({ allow: false, ref })
   await until(() => answers.length > 0)
-  t.same(answers, [{ allow: false }])
+  t.strictSame(answers, [{ allow: false }])
 })

@@ -204,7 +204,7 @@ void t.test('random broadcasts arrive in the order of their calls', async (t) =>
       counts.frames += due.length
       counts.closed += due.at(-1) === 'close 1000' ? 1 : 0
       if (JSON.stringify(wire(client)) !== JSON.stringify(due)) {
-        return t.same(
+        return t.strictSame(
           shorten(wire(client)),
           shorten(due),
           `FUZZ_SEED=${FUZZ_SEED} FUZZ_TRIAL=${n}, member ${i}`

@@ -65,7 +65,7 @@ void t.test('bufferedBytes counts a broadcast at once', async (t) => {
   })
   client.write(text('go'))
   await client.until(() => client.frames().length === 3)
-  t.same(grown, [200])
+  t.strictSame(grown, [200])
 })
 
 void t.test('a broadcast does not overtake those that wait for a slow peer', async (t) => {
@@ -86,7 +86,7 @@ void t.test('a broadcast does not overtake those that wait for a slow peer', asy
   await nextTurn()
   release()
   await client.until(() => client.frames().length === 1 + sent + 2)
-  t.same(wire(client).slice(1 + sent), ['text 1', 'text 2'])
+  t.strictSame(wire(client).slice(1 + sent), ['text 1', 'text 2'])
 })
 
 void t.test('a broadcast of terminate comes after those of its cause', async (t) => {
@@ -116,7 +116,7 @@ void t.test('a broadcast of terminate comes after those of its cause', async (t)
     other.until(() => other.frames().length === 1),
     left.until(() => left.frames().length === 2)
   ])
-  t.same([wire(other), wire(left)], [['text 1'], ['text 2', 'text somebody has left']])
+  t.strictSame([wire(other), wire(left)], [['text 1'], ['text 2', 'text somebody has left']])
 })
 
 void t.test('a slow peer that closes after a broadcast gets one close frame', async (t) => {
@@ -128,7 +128,7 @@ void t.test('a slow peer that closes after a broadcast gets one close frame', as
   while (!ws.signal.aborted) await nextTurn()
   client.socket.resume().end()
   await client.ended
-  t.same(wire(client).filter((line) => line.startsWith('close')), ['close 1000'])
+  t.strictSame(wire(client).filter((line) => line.startsWith('close')), ['close 1000'])
 })
 
 void t.test('terminate is called at once when broadcasts end their own caller', async (t) => {
@@ -160,7 +160,7 @@ void t.test('a broadcast after the close frame or the FIN of the peer is not sen
     client.socket.end()
     await client.ended
     while (reasons.length === 0) await nextTurn()
-    t.same([wire(client), errors], [['text ready', 'text in time', ...close], []])
+    t.strictSame([wire(client), errors], [['text ready', 'text in time', ...close], []])
     t.match(reasons, [{ type: 'remote', code: close.length > 0 ? 1000 : 1006 }])
   }
 })

@@ -66,7 +66,7 @@ for (const [name, trials, tls] of [['TCP', TRIALS], ['TLS', TRIALS / 4, HTTPS]] 
       }
     }
     await Promise.all(Array.from({ length: AT_ONCE }, work))
-    t.same(failed, [])
+    t.strictSame(failed, [])
     t.comment(`seed ${FUZZ_SEED}: ${JSON.stringify(counts)}, ends ${JSON.stringify(ends)}`)
   })
 }
@@ -102,7 +102,7 @@ function explain (t: Test, n: number, ours: Outcome, ws: Outcome): void {
     )
   const [left, right] = [list(ours), list(ws)]
   const from = Math.max(0, left.findIndex((line, i) => line !== right[i]) - 2)
-  t.same(
+  t.strictSame(
     left.slice(from, from + 8),
     right.slice(from, from + 8),
     `FUZZ_SEED=${FUZZ_SEED} FUZZ_TRIAL=${n}`

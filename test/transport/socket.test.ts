@@ -28,10 +28,10 @@ void t.test('after pause() the rest of the packet is handled', async (t) => {
   await raw.until((raw) => wire(raw).includes('text b'))
   raw.write(Buffer.concat([half.subarray(4), text('c')]))
   await turns()
-  t.same(wire(raw), ['text a', 'text pause', 'text b'])
+  t.strictSame(wire(raw), ['text a', 'text pause', 'text b'])
   resume()
   await raw.until((raw) => wire(raw).includes('text c'))
-  t.same(wire(raw), ['text a', 'text pause', 'text b', 'text halved', 'text c'])
+  t.strictSame(wire(raw), ['text a', 'text pause', 'text b', 'text halved', 'text c'])
 })
 
 void t.test('clients of injectWS get all answers in order', async (t) => {
@@ -49,7 +49,7 @@ void t.test('clients of injectWS get all answers in order', async (t) => {
     })
     socket.send(sent[0] as string)
     await until(() => got.length === 102, 'not all messages are answered')
-    t.same(got, sent.flatMap((message) => [message, String(message.length)]))
+    t.strictSame(got, sent.flatMap((message) => [message, String(message.length)]))
     socket.terminate()
   }))
 })
@@ -73,10 +73,10 @@ void t.test('streams that deliver within write() stay apart', async (t) => {
   a.write(text('one'))
   b.write(text('two'))
   await turns()
-  t.same(wire(b), ['text two'])
+  t.strictSame(wire(b), ['text two'])
   t.equal(wire(a)[0], 'text one')
   const expected = ['pong p', 'text of a', 'text secret'].flatMap((one) => [one, one, one])
-  t.same(wire(a).slice(1).toSorted(), expected)
+  t.strictSame(wire(a).slice(1).toSorted(), expected)
 })
 
 void t.test('messages of every size arrive in order from one result', async (t) => {
@@ -162,7 +162,7 @@ void t.test('a packet of messages is answered in one write', async (t) => {
   const messages = Array.from({ length: 20 }, (_none, i) => `${i}`)
   raw.write(Buffer.concat(messages.map(text)))
   await raw.until((raw) => raw.frames().length === 20)
-  t.same(wire(raw), messages.map((message) => `text ${message}`))
+  t.strictSame(wire(raw), messages.map((message) => `text ${message}`))
   t.equal(writes, 1)
 })
 
@@ -235,13 +235,13 @@ void t.test('what was read before a socket fails or is reset is handled', async 
       const life = await open(t, { ruin })
       life.raw.write(Buffer.concat([text('ruin'), ...frames]))
       await until(() => life.ends.length === 1, 'terminate is not called')
-      t.same([life.seen, life.ends], [['ruin', ...seen], [end]], `${ruined}, ${name}`)
+      t.strictSame([life.seen, life.ends], [['ruin', ...seen], [end]], `${ruined}, ${name}`)
     }
     const reset = await open(t)
     // Writing the echo of the first message fails.
     reset.raw.write(Buffer.concat([text('first'), ...frames])).socket.resetAndDestroy()
     await until(() => reset.ends.length === 1, 'terminate is not called')
-    t.same([reset.seen, reset.ends], [['first', ...seen], [end]], `reset, ${name}`)
+    t.strictSame([reset.seen, reset.ends], [['first', ...seen], [end]], `reset, ${name}`)
     for (const resumes of [false, true]) {
       const life = await open(t, { begin: (_socket, ws) => ws.pause() })
       life.raw.write(Buffer.concat(frames))
@@ -249,7 +249,7 @@ void t.test('what was read before a socket fails or is reset is handled', async 
       if (resumes) life.resume()
       life.socket.destroy()
       await until(() => life.ends.length === 1, 'terminate is not called')
-      t.same([life.seen, life.ends], [seen, [end]], `waiting in a paused socket, ${name}`)
+      t.strictSame([life.seen, life.ends], [seen, [end]], `waiting in a paused socket, ${name}`)
     }
   }
   await until(() => countTimers() <= before, 'a timer of an ended connection is left')
@@ -261,7 +261,7 @@ void t.test('a FIN after a closing handshake is seen although the handler paused
   await life.raw.until((raw) => raw.frames().length === 2)
   life.raw.write(text('late')).socket.end()
   await until(() => life.ends.length === 1, 'the FIN is not seen')
-  t.same(life.ends, ['remote 4000'])
+  t.strictSame(life.ends, ['remote 4000'])
 })
 
 void t.test('a peer that sends pings and does not read is cut off', async (t) => {
@@ -275,10 +275,10 @@ void t.test('a peer that sends pings and does not read is cut off', async (t) =>
     life.raw.write(frame(9, 'p'))
     await until(() => life.socket.bytesRead > read, 'the ping is not read')
   }
-  t.same(life.ends, [])
+  t.strictSame(life.ends, [])
   life.raw.write(Buffer.concat(Array.from({ length: 1100 }, () => frame(9, 'p'))))
   await until(() => life.ends.length === 1, 'the peer is not cut off')
-  t.same(life.ends, ['error 1006'])
+  t.strictSame(life.ends, ['error 1006'])
 })
 
 void t.test('a timeout and listeners that the application sets are kept', async (t) => {
@@ -305,7 +305,7 @@ void t.test('a timeout and listeners that the application sets are kept', async 
   await until(() => life.ends.length === 1, 'terminate is not called')
   t.equal(read, Buffer.concat(chunks).length)
   await until(() => events.length === 3, 'FIN is not seen')
-  t.same([events, life.ends], [['data', 'end', 'end, once'], ['remote 1000']])
+  t.strictSame([events, life.ends], [['data', 'end', 'end, once'], ['remote 1000']])
 })
 
 void t.test('the server ends its side once, however the peer ends', async (t) => {
@@ -332,10 +332,10 @@ void t.test('the server ends its side once, however the peer ends', async (t) =>
       raw.socket.end()
       await raw.ended
       await until(() => ended.includes('remote'), 'terminate is not called')
-      t.same(ended.toSorted(), ['end', 'remote'])
+      t.strictSame(ended.toSorted(), ['end', 'remote'])
     }
   }
-  t.same(server.logs, [])
+  t.strictSame(server.logs, [])
 })
 
 void t.test('a message for which there is no memory ends its connection only', async (t) => {
@@ -346,5 +346,5 @@ void t.test('a message for which there is no memory ends its connection only', a
   raw.write(binary(Buffer.alloc(1000)).subarray(0, 900))
   await raw.until(() => raw.frames().length > 0)
   Buffer.allocUnsafeSlow = allocUnsafeSlow
-  t.same([wire(raw), ends], [['close 1011'], ['error 1011']])
+  t.strictSame([wire(raw), ends], [['close 1011'], ['error 1011']])
 })

@@ -24,7 +24,7 @@ const { program, errorsOf } = compile(paths, {
 
 // The first test, because the program counts the instantiations of all that it has checked.
 void t.test('an app of twelve routes costs at most 430 000 instantiations', async (t) => {
-  t.same(errorsOf(twelve), [])
+  t.strictSame(errorsOf(twelve), [])
   const count = program.getInstantiationCount()
   t.ok(count > 200_000, `${count}: the routes were checked`)
   t.ok(count <= MAX_INSTANTIATIONS, `${count} instantiations`)

@@ -111,7 +111,7 @@ void t.test('a key function that fails answers 500, and no connection is counted
   for (const key of [async () => 'same', () => undefined, () => 1]) {
     const server = await start(t, { maxConnectionsPerKey: { max: 1, key: key as never } })
     const { statusCode, code } = (await refused(server.url('/a'))).json()
-    t.same([statusCode, code], [500, 'FST_WEBSOCK_INVALID_KEY'])
+    t.strictSame([statusCode, code], [500, 'FST_WEBSOCK_INVALID_KEY'])
   }
 })
 
@@ -129,7 +129,7 @@ void t.test('limits hold for simultaneous upgrades with slow hooks', async (t) =
     }, { websock: { maxConnections: 3 } })
     const outcomes = await Promise.all(Array.from({ length: 20 }, () =>
       connect(t, server.url('/ws')).then(() => '101', ({ message }) => /\d+/.exec(message)?.[0])))
-    t.same(outcomes.sort(), [...Array(3).fill('101'), ...Array(17).fill('503')], phase)
+    t.strictSame(outcomes.sort(), [...Array(3).fill('101'), ...Array(17).fill('503')], phase)
   }
 })
 

@@ -80,7 +80,7 @@ void t.test('routes of @fastify/websocket work beside those of this plugin', asy
   t.match(await refused(server.url('/hooked')), { status: 401, body: 'no' })
   t.equal((await refused(server.url('/slow'))).status, 503)
   await server.app.close()
-  for (const client of clients) t.same(await client.closed, { code: 1012, reason: '' })
+  for (const client of clients) t.strictSame(await client.closed, { code: 1012, reason: '' })
 })
 
 void t.test('injectWS opens our routes, closes both ends at once, and is refused', async (t) => {
@@ -109,7 +109,7 @@ void t.test('injectWS opens our routes, closes both ends at once, and is refused
   const shut = once(open, 'close', { signal })
   await app.close()
   t.equal((await shut)[0], 1012)
-  t.same(ends, ['remote', 'shutdown'])
+  t.strictSame(ends, ['remote', 'shutdown'])
   await t.rejects(app.injectWS('/ws'), { message: 'Unexpected server response: 503' })
 })
 
@@ -192,8 +192,8 @@ void t.test('@fastify/swagger lists no route that has only a websocketHandler', 
     app.get('/both', { ...ours, handler: () => 'plain' })
     await app.ready()
     const { paths } = (app as unknown as { swagger: () => { paths: object } }).swagger()
-    t.same(Object.keys(paths).sort(), ['/both', '/shown'])
-    t.same(Object.keys(schema), ['querystring'], 'the schema of the application is not changed')
+    t.strictSame(Object.keys(paths).sort(), ['/both', '/shown'])
+    t.strictSame(Object.keys(schema), ['querystring'], 'the schema of the application is not changed')
   }
 })
 
@@ -222,7 +222,7 @@ void t.test('another plugin may wrap the handlers of routes', async (t) => {
       for (const method of ['GET', 'HEAD']) {
         const signal = AbortSignal.timeout(20_000)
         const answer = await fetch(server.http('/ws'), { method, signal })
-        t.same([answer.status, answer.headers.get('upgrade')], [426, 'websocket'], method)
+        t.strictSame([answer.status, answer.headers.get('upgrade')], [426, 'websocket'], method)
       }
       t.equal(await (await fetch(server.http('/both'))).text(), 'plain')
     }
@@ -259,7 +259,7 @@ void t.test('hooks that another plugin adds to a route later run in their order'
   const client = await connect(t, server.url('/ws'), { origin: 'https://a.example' })
   await client.next()
   t.equal(client.response.headers['x-later'], '1')
-  t.same(calls, ['onRequest', 'onRequest', 'request checks', 'onSend', 'onSend', 'init'])
+  t.strictSame(calls, ['onRequest', 'onRequest', 'request checks', 'onSend', 'onSend', 'init'])
 })
 
 void t.test('no 101 is written into an answer that a hook has begun', async (t) => {
@@ -297,5 +297,5 @@ void t.test('attachValidation lets no invalid request into init', async (t) => {
   t.match((await refused(server.url('/x'))).json(), { statusCode: 400, code: 'FST_ERR_VALIDATION' })
   t.equal(await (await fetch(server.http('/x'))).text(), 'plain 400')
   await (await connect(t, server.url('/1'))).next()
-  t.same(inits, [{ n: 1 }])
+  t.strictSame(inits, [{ n: 1 }])
 })

@@ -83,12 +83,12 @@ void t.test('an invalid upgrade is answered, and its socket is closed', async (t
       t.equal(answer.status, status, name)
       t.match(JSON.parse(answer.body), { statusCode: status, ...code !== '' && { code } }, name)
       t.ok((JSON.parse(answer.body) as { message: string }).message.includes(message), name)
-      t.same(headers['connection'], [status === 426 ? 'upgrade, close' : 'close'], name)
-      t.same(headers['upgrade'], status === 426 ? ['websocket'] : undefined, name)
-      t.same(headers['sec-websocket-version'], status === 426 ? ['13'] : undefined, name)
+      t.strictSame(headers['connection'], [status === 426 ? 'upgrade, close' : 'close'], name)
+      t.strictSame(headers['upgrade'], status === 426 ? ['websocket'] : undefined, name)
+      t.strictSame(headers['sec-websocket-version'], status === 426 ? ['13'] : undefined, name)
       // No hook runs for a bad URL.
       const known = code === BAD_URL ? [] : [code.startsWith('FST_WEBSOCK') ? code : undefined]
-      t.same([...new Set(verdicts.map((verdict) => verdict?.code))], known, name)
+      t.strictSame([...new Set(verdicts.map((verdict) => verdict?.code))], known, name)
     }
   }
   for (const { name, send, expected } of refusals) {
@@ -98,7 +98,7 @@ void t.test('an invalid upgrade is answered, and its socket is closed', async (t
     await peer.until(() => false)
     t.equal(peer.received, expected, name)
   }
-  t.same(server.logs, [], 'a refused upgrade is not logged as a warning')
+  t.strictSame(server.logs, [], 'a refused upgrade is not logged as a warning')
 })
 
 void t.test("a plain GET gets 426, or the answer of the route's handler", async (t) => {
@@ -164,7 +164,7 @@ void t.test('headers are lists; the order of the server selects the subprotocol'
     const raw = (await connectRaw(t, server.port)).write(handshake('/ws', headers))
     await raw.until((client) => client.frames().length === 1)
     t.equal(String(raw.frames()[0]?.payload), chosen, JSON.stringify(headers))
-    t.same(parseAnswers(raw.head)[0]?.headers, {
+    t.strictSame(parseAnswers(raw.head)[0]?.headers, {
       upgrade: ['websocket'],
       connection: ['Upgrade'],
       'sec-websocket-accept': ['s3pPLMBiTxaQ9kYGzzhZRbK+xOo='],

@@ -119,7 +119,7 @@ void t.test('hooks run once and in order, and init after them', async (t) => {
         ['before', 'after', 'child', 'route'].map((place) => `${phase} ${place}`))
     if (refusing === '') {
       await (await connect(t, server.url('/ws'))).next()
-      t.same(calls, [...all(...PHASES, 'onSend'), 'init'])
+      t.strictSame(calls, [...all(...PHASES, 'onSend'), 'init'])
       continue
     }
     if (refusing === 'handler') await connect(t, server.url('/other'))
@@ -127,7 +127,7 @@ void t.test('hooks run once and in order, and init after them', async (t) => {
     const options = refusing === 'upgrade' ? { origin: 'http://evil.example' } : {}
     t.equal((await refused(server.url('/ws'), options)).status, refusing === 'upgrade' ? 403 : 503)
     const before = refusing === 'upgrade' ? ['onRequest'] : PHASES
-    t.same(calls, all(...before, 'onError', 'preSerialization', 'onSend', 'onResponse'))
+    t.strictSame(calls, all(...before, 'onError', 'preSerialization', 'onSend', 'onResponse'))
   }
 })
 
@@ -158,10 +158,10 @@ void t.test('the nearest error handler answers every refusal', async (t) => {
     ['/hook', 'TEA'], ['/same', 'FST_WEBSOCK_ORIGIN_REFUSED']
   ] as const) {
     const { status, body } = await refused(server.url(path), { origin: 'http://evil.example' })
-    t.same([status, body], [499, `root ${code}`], path)
+    t.strictSame([status, body], [499, `root ${code}`], path)
   }
   const plain = await fetch(server.http('/ws'))
-  t.same([plain.status, plain.headers.get('upgrade')], [499, 'websocket'], 'headers are kept')
+  t.strictSame([plain.status, plain.headers.get('upgrade')], [499, 'websocket'], 'headers are kept')
 })
 
 void t.test('a body of 3 MiB is complete, also for a client that has sent frames', async (t) => {
@@ -206,7 +206,7 @@ void t.test('headers and cookies of hooks are on the 101, if they are valid', as
   const client = await openRaw(t, server.port, { path: '/ws' })
   const [line, ...headers] = client.text.slice(0, client.text.indexOf('\r\n\r\n')).split('\r\n')
   t.equal(line, 'HTTP/1.1 101 Switching Protocols')
-  t.same(headers.sort(), [
+  t.strictSame(headers.sort(), [
     'Connection: Upgrade', 'Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=',
     'Upgrade: websocket', "content-security-policy: default-src 'self'", 'set-cookie: a=1',
     'set-cookie: b=2', 'set-cookie: session=s%201; HttpOnly; SameSite=Lax', 'x-list: a',
@@ -252,6 +252,6 @@ void t.test('frames sent with the handshake and during slow hooks arrive in orde
     released.open()
     client.write(Buffer.concat(frames.slice(400)))
     await client.until((client) => client.frames().length === 600)
-    t.same(client.frames().map(({ payload }) => String(payload)), numbers, phase)
+    t.strictSame(client.frames().map(({ payload }) => String(payload)), numbers, phase)
   }
 })

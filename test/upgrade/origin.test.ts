@@ -191,7 +191,7 @@ void t.test('checkOrigin: false allows any origin, and is logged at start', asyn
   t.match(server.logs, [{ level: 40, msg: /checkOrigin is false/ }])
   t.equal(server.logs.length, 1)
   const without = await startServer(t, (app) => { app.get('/ws', { websocketHandler: {} }) })
-  t.same(without.logs, [])
+  t.strictSame(without.logs, [])
 })
 
 void t.test('a route may have its own checkOrigin', async (t) => {

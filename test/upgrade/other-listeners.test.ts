@@ -175,7 +175,7 @@ void t.test('an upgrade that a listener answers stays open; a reset does no harm
   await until(() => sockets.has('/reset'), 'the listener is not called')
   reset.socket.resetAndDestroy()
   await until(() => closed.includes('/reset'), 'the socket is not closed')
-  t.same(closed, ['/ignored', '/reset'])
+  t.strictSame(closed, ['/ignored', '/reset'])
   t.equal(await ask(t, server.url('/ws'), 'hi'), 'hi')
   // The listener owns the socket, so the test must end it.
   sockets.get('/kept')?.destroy()

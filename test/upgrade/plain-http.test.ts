@@ -104,7 +104,7 @@ void t.test('fifty requests and a websocket share one connection, without a warn
   }
   client.write(handshake('/ws'))
   await client.until((client) => client.frames().length === 1)
-  t.same(warnings, [])
+  t.strictSame(warnings, [])
   for (const event of ['data', 'end', 'close', 'error', 'drain', 'timeout']) {
     t.ok(socket.listenerCount(event) < 5, `${socket.listenerCount(event)} for ${event}`)
   }
@@ -122,7 +122,7 @@ void t.test('requests behind another upgrade are answered in order', { skip }, a
     post('{}'),
     Buffer.from('GET /page HTTP/1.1\r\nHost: a\r\nX-N: 3\r\n\r\n')
   ]))
-  t.same(
+  t.strictSame(
     (await answers(client, 4)).map(({ body }) => body),
     ['{"page":"1"}', '{"page":"2"}', '{"got":2,"body":"{}"}', '{"page":"3"}']
   )
@@ -231,5 +231,5 @@ void t.test('a request with more headers than Node reads gets 431', async (t) =>
     // Newer versions of Node refuse them by themselves.
     t.match(answer, { status: 431, body: /FST_WEBSOCK_TOO_MANY_HEADERS|Exceeded maximum allowed/ })
   }
-  t.same(called, [])
+  t.strictSame(called, [])
 })

@@ -97,7 +97,7 @@ for (const phase of PHASES) {
               message: 'The upgrade was not answered within 30 ms'
             })
         const logs = continues(name) ? server.logs : []
-        t.same([more, events, logs], [[], [], []], `${name}, closes: ${closes}`)
+        t.strictSame([more, events, logs], [[], [], []], `${name}, closes: ${closes}`)
       }
     }
   })

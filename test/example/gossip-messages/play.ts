@@ -153,7 +153,7 @@ class Script {
         while (count() > this.#clients.size) await turn()
         return
       }
-      case 'closed': return this.t.same(await client.closed, { code: value, reason: 'goodbye' })
+      case 'closed': return this.t.strictSame(await client.closed, { code: value, reason: 'goodbye' })
       default: throw new Error(`no step is named ${what}`)
     }
   }
