@@ -1,0 +1,41 @@
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+
+export const KIB = 1024
+export const MIB = 1024 * KIB
+
+setFlagsFromString('--expose-gc')
+const collectGarbage = runInNewContext('gc') as () => void
+
+/** Returns the bytes that the process uses after garbage collection: heap and buffers. */
+export async function usedMemory (): Promise<number> {
+  // V8 frees buffers in the background. The second collection waits for the first one's work.
+  for (let pass = 0; pass < 2; pass++) {
+    await nextTurn()
+    collectGarbage()
+  }
+  const { heapUsed, external } = process.memoryUsage()
+  return heapUsed + external
+}
+
+/**
+ * Runs `action` and returns by how many bytes the process has grown, after garbage collection.
+ * Compiled code and caches add up to about 1 MiB, so test with limits of several MiB.
+ */
+export async function retainedBy (action: () => unknown): Promise<number> {
+  const before = await usedMemory()
+  await action()
+  return await usedMemory() - before
+}
+
+/**
+ * Uses up Node's current buffer pool, as the short-lived buffers of a busy application do. Call it
+ * between messages: each retained view of the pool then keeps a whole pool alive.
+ */
+export function exhaustBufferPool (): void {
+  const pool = Buffer.allocUnsafe(1).buffer
+  const largestPooledSize = (Buffer.poolSize >>> 1) - 1
+  let current = pool
+  while (current === pool) current = Buffer.allocUnsafe(largestPooledSize).buffer
+}
