@@ -3,6 +3,8 @@ import type { QueueOptions } from './types.ts'
 export interface Queued {
   /** In bytes. */
   readonly size: number
+  /** For the pace it counts as at least so many messages. Default: 1. */
+  readonly weight?: number
   /** The neighbours in the queue. `next` is undefined outside of a queue. */
   next?: Queued | undefined
   previous?: Queued
@@ -56,6 +58,9 @@ export class BoundedQueue<T extends Queued> {
     this.#length++
     this.#bytes += item.size
   }
+
+  /** For `put`, which also takes what this is in an empty queue. */
+  get last (): T { return this.#end.previous as T }
 
   get first (): T | undefined {
     return this.#length ? this.#end.next as T : undefined

@@ -11,8 +11,10 @@ export const MAX_DELAY_MS = 200
 const USUAL_BYTES = 2000
 
 /** Returns the time that a queue needs for a message. */
-export function costOf ({ size }: Queued, { messagesPerSecond = 50 }: QueueOptions = {}): number {
-  return Math.max(1, size / USUAL_BYTES) * 1000 / messagesPerSecond
+export function costOf (
+  { size, weight = 1 }: Queued, { messagesPerSecond = 50 }: QueueOptions = {}
+): number {
+  return Math.max(weight, size / USUAL_BYTES) * 1000 / messagesPerSecond
 }
 
 /** Returns an ArrayBuffer as bytes, and other data as it is. Throws for undefined. */

@@ -1,4 +1,6 @@
 import type { Codec, CodecOption, MixedCodec } from '../wire/codec.ts'
+import type { ReplyError } from '../wire/reply.ts'
+import type { ClientError } from './client-error.ts'
 
 /** The messages of a route, named from the client's side. */
 export interface ClientSide {
@@ -45,6 +47,40 @@ export type Answer<M, R extends string> =
 export type Request<M, R extends string> = unknown extends M
   ? object
   : M extends unknown ? R extends keyof M ? Omit<M, R> & Partial<Pick<M, R>> : never : never
+
+/** The replies of a contract, by the kind of request. The server reads only the field `ref`. */
+export type Replies<C, R = 'ref'> = R extends 'ref'
+  ? C extends { readonly Replies: infer P } | { readonly replies: infer P } ? P : {}
+  : {}
+
+/** The replies to the joins of a contract, by their kind. */
+export type Joins<C> = C extends { readonly Joins: infer P } | { readonly joins: infer P } ? P : {}
+
+/** The messages that `join` takes. */
+export type JoinRequest<C extends ClientContract, F extends string = 'event'> =
+  MessageWith<Outgoing<C>, F, keyof Joins<C>>
+
+export interface JoinOptions<Message, Result> {
+  /** The `position` of an earlier subscription, to go on from there. */
+  readonly since?: string | undefined
+  /** Called on each connection, before its messages. Without `recovered`, forget earlier ones. */
+  readonly onJoin?: (joined: { readonly recovered: boolean, readonly result: Result }) => void
+  /** Called with the broadcasts on the topics of this join. */
+  readonly onMessage?: (message: Message) => void
+  /** The subscription is over: it was refused or revoked, or the client is closed. */
+  readonly onError?: (error: ReplyError | ClientError) => void
+}
+
+export interface Subscription {
+  /** No callback is called afterwards. Idempotent. */
+  readonly leave: () => void
+  readonly position: string
+}
+
+/** The messages of these kinds. `V` is inferred from the one that is given. */
+export type RequestOf<M, F extends string, Kinds, V> = [Kinds] extends [never]
+  ? never
+  : MessageWith<M, F, Kinds> & { readonly [K in F]: V } & { readonly ref?: string | number }
 
 /**
  * What `answer` may return: the `Answer` of the contract (`answer` in one that is written by hand),
@@ -267,10 +303,14 @@ export interface Client<
   /**
    * Sends a message and resolves with the message that has the same reference. Without `retry` it
    * is never sent twice. Rejects with a `ClientError`, or with the reason of `signal`.
+   *
+   * For a kind in `replies` it resolves with the reply, or rejects with a `ReplyError`. A message
+   * that repeats the reference would come first, so such messages stay in the type.
    */
-  readonly request: (
-    message: Request<Outgoing<C>, R>, options?: RequestOptions
-  ) => Promise<Answer<Incoming<C>, R>>
+  readonly request: <V extends FieldValue<Outgoing<C>, F> = never>(
+    message: Request<Outgoing<C>, R> | RequestOf<Outgoing<C>, F, keyof Replies<C, R>, V>,
+    options?: RequestOptions
+  ) => Promise<Answer<Incoming<C>, R> | Replies<C, R>[V & keyof Replies<C, R>]>
   /**
    * Answers the questions of the server (`ws.ask`) whose field has this value: sends what the
    * function returns, with the reference of the question. Sends nothing when the function fails or

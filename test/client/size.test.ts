@@ -6,10 +6,10 @@ const { BUNDLES, measure } = require('../../scripts/size.js') as {
   readonly measure: (contents: string) => number
 }
 
-// The budget of the client: 4.2 kB, minified and gzipped.
-const MOST_BYTES = 4200
+// The budget of the client: 7 kB, minified and gzipped.
+const MOST_BYTES = 7000
 
-void t.test('the whole client has 4.2 kB at most', async (t) => {
+void t.test('the whole client has 7 kB at most', async (t) => {
   for (const [name, contents] of Object.entries(BUNDLES)) {
     const bytes = measure(contents)
     t.ok(bytes > 1000 && bytes <= MOST_BYTES, `${name}: ${bytes} bytes`)

@@ -1,0 +1,19 @@
+import type { RequestRef, WireReply } from './reply.ts'
+
+/** The fields that the reply to a join has in addition to its result. */
+export interface JoinFields {
+  /** The `$topic` values of the broadcasts that belong to this join. */
+  readonly topics: readonly string[]
+  /** True when the messages after `since` are replayed without a gap. */
+  readonly recovered: boolean
+  /** The position in the kept topic that the join follows. Empty when it follows none. */
+  readonly position: string
+}
+
+/** The fields of a received message that concern joins. */
+export interface WireJoin extends Partial<WireReply & JoinFields> {
+  /** The ref of a join that the server has revoked. The message also has an `error`. */
+  readonly $ended?: RequestRef
+  /** Identifies the topic of a broadcast. Only the value of a kept topic contains a dot. */
+  readonly $topic?: string
+}
