@@ -8,8 +8,8 @@ const src = resolve(__dirname, '../src')
 interface Import { readonly from: string, readonly to: string, readonly typeOnly: boolean }
 
 /**
- * What each layer may import: own files by their path below src or src/server, then packages by
- * name, as parts of a regular expression. `type:` allows only types.
+ * What each layer may import: our own files by their path below src or src/server, then packages by
+ * name. Each entry is a regular expression. The prefix `type:` allows only types of a package.
  */
 const RULES: Readonly<Record<string, readonly [ours: string, packages: string]>> = {
   wire: ['', ''],
@@ -17,45 +17,56 @@ const RULES: Readonly<Record<string, readonly [ours: string, packages: string]>>
   deprecated: ['errors', 'node:util'],
   'foreign-value': ['', ''],
   log: ['foreign-value', ''],
+  'throttled-logger': ['log', ''],
+  'event-loop': ['', ''],
+  'with-timeout': ['', ''],
+  maps: ['', ''],
+  'time-series': ['', ''],
+  'async-context': ['', 'node:async_hooks'],
+  lifecycle: ['wire/.*', ''],
+  engine: ['', ''],
+  questions: ['errors event-loop', 'node:crypto'],
   options: [
-    'deprecated wire/codec errors pubsub/engine transport/send-queue-owner ' +
+    'deprecated wire/codec errors engine transport/send-queue-owner ' +
     'telemetry/connection-log upgrade/(handshake|origin)',
     'node:util type:fastify'
   ],
   telemetry: [
-    'errors log foreign-value connection/(handler|result)',
+    'errors log foreign-value lifecycle handler/.*',
     'node:diagnostics_channel type:node:http type:fastify'
   ],
-  'event-loop': ['', ''],
-  questions: ['errors event-loop', 'node:crypto'],
-  history: ['', ''],
-  'async-context': ['', 'node:async_hooks'],
   protocol: ['wire/.*', 'node:(buffer|zlib)'],
   transport: ['wire/.* protocol/.* errors event-loop', 'node:(net|stream)'],
+  handler: [
+    'deprecated wire/.* errors foreign-value lifecycle questions options/(check|options)',
+    'node:.* type:fastify'
+  ],
   connection: [
     'deprecated wire/.* protocol/deflate transport/.* errors log foreign-value event-loop ' +
-    'questions async-context options/(check|options) telemetry/.*',
+    'questions async-context lifecycle maps handler/.* options/(check|options) telemetry/.*',
     'node:.* type:fastify'
   ],
   messages: [
-    'wire/.* errors foreign-value connection/(handler|letter|result|route-context)',
+    'wire/.* errors foreign-value lifecycle handler/.* connection/(dispatch|route-context)',
     'node:util/types secure-json-parse'
   ],
-  engines: ['errors history options/check pubsub/engine', 'node:.*'],
+  engines: ['errors time-series options/check engine', 'node:.*'],
   pubsub: [
-    'wire/.* errors history log foreign-value event-loop questions async-context ' +
-    'connection/(system-message|topic) options/(check|options) telemetry/(channels|stats)',
+    'wire/.* errors time-series log throttled-logger foreign-value event-loop questions ' +
+    'async-context engine maps with-timeout handler/.* connection/system-message ' +
+    'options/(check|options) telemetry/(channels|stats)',
     'node:.* secure-json-parse'
   ],
   asyncapi: [
-    'wire/.* errors messages/.* options/check plugin/(plugin|route) connection/handler',
+    'wire/.* errors messages/.* options/check plugin/(plugin|route) handler/handler',
     'node:.* type:fastify fastify-plugin'
   ],
   client: ['wire/.*', ''],
   upgrade: ['wire/.* protocol/.* errors event-loop telemetry/telemetry', 'node:.* type:fastify'],
   plugin: [
-    'deprecated wire/.* errors log foreign-value event-loop options/.* upgrade/.* protocol/.* ' +
-    'transport/.* connection/.* messages/.* pubsub/.* telemetry/.*',
+    'deprecated wire/.* errors log foreign-value event-loop engine lifecycle options/.* ' +
+    'upgrade/.* protocol/.* transport/.* handler/.* connection/.* messages/.* pubsub/.* ' +
+    'telemetry/.*',
     'node:.* type:fastify fastify-plugin find-my-way ' +
     '@fastify/(websocket|ajv-compiler|fast-json-stringify-compiler)'
   ],
@@ -64,20 +75,41 @@ const RULES: Readonly<Record<string, readonly [ours: string, packages: string]>>
   testing: ['.*', 'node:.* (type:)?(ws|fastify)']
 }
 
+/**
+ * The groups of files that import each other. Every one of these cycles contains a type import, so
+ * none exists at run time. To avoid a new one, let the part declare the few members that it needs
+ * from its owner, as `MailboxOwner` does.
+ */
+const ACCEPTED_CYCLES: readonly string[][] = [
+  ['asyncapi/channel', 'asyncapi/messages'],
+  // Three views of one connection. Interfaces between them would repeat about 20 members each.
+  ['connection/connection', 'connection/context', 'connection/termination'],
+  ['engines/local/database', 'engines/local/queries'],
+  ['engines/nats-echo', 'engines/nats-engine'],
+  ['plugin/route', 'plugin/route-context'],
+  ['telemetry/connection-log', 'telemetry/telemetry'],
+  ['upgrade/upgrade', 'upgrade/waiting-sockets']
+]
+
 const files = readdirSync(src, { recursive: true, encoding: 'utf8' })
   .filter((name) => name.endsWith('.ts'))
   .map((name) => name.replaceAll('\\', '/'))
   .sort()
 const imports = files.flatMap(readImports)
 
-void t.test('each layer imports only what it may', async (t) => {
+void t.test('each layer imports only what its rule allows', async (t) => {
   t.ok(imports.length > 50, 'imports are found')
-  t.strictSame(files.filter((file) => RULES[layerOf(file)] === undefined), [], 'files without a layer')
+  const withoutLayer = files.filter((file) => RULES[layerOf(file)] === undefined)
+  t.strictSame(withoutLayer, [], 'files without a layer')
   t.strictSame(imports.filter((line) => !isAllowed(line)).map(show), [])
 })
 
-void t.test('there is no import circle, except of types in one folder', async (t) => {
-  t.strictSame(findCircle(imports.filter(ties)), [])
+void t.test('has no import cycle at run time', async (t) => {
+  t.strictSame(findCycles(imports.filter(({ typeOnly }) => !typeOnly)), [])
+})
+
+void t.test('has only the accepted import cycles, including type imports', async (t) => {
+  t.strictSame(findCycles(imports), ACCEPTED_CYCLES)
 })
 
 void t.test('no file except the entries only re-exports', async (t) => {
@@ -86,7 +118,7 @@ void t.test('no file except the entries only re-exports', async (t) => {
   t.strictSame(barrels.filter((file) => !entry.test(file)), [])
 })
 
-void t.test('a file has 400 lines at most, with one class or function 600', async (t) => {
+void t.test('a file has at most 400 lines, or 600 if it exports one class or function', async (t) => {
   t.strictSame(files.filter((file) => isTooLong(read(file))), [])
 })
 
@@ -99,10 +131,10 @@ void t.test('each folder has a README that names each of its files', async (t) =
   t.strictSame(unnamed, [])
 })
 
-void t.test('the rules of this test refuse forbidden imports', async (t) => {
+void t.test('the layer rules reject forbidden imports', async (t) => {
   const line = (from: string, to: string): Import => ({ from: `${from}.ts`, to, typeOnly: false })
   const types = (from: string, to: string): Import => ({ ...line(from, to), typeOnly: true })
-  const refused = [
+  const forbidden = [
     line('wire/frame', 'node:buffer'),
     line('wire/frame', 'errors'),
     types('connection/connection', 'plugin/route'),
@@ -116,12 +148,17 @@ void t.test('the rules of this test refuse forbidden imports', async (t) => {
     line('index', 'asyncapi/index'),
     line('index', 'testing/index')
   ]
-  t.strictSame(refused.filter(isAllowed).map(show), [])
-  t.strictSame(findCircle([line('a', 'b'), line('b', 'c'), line('c', 'b')]), ['b', 'c', 'b'])
-  t.strictSame(findCircle([line('a', 'b'), line('a', 'c'), line('b', 'd'), line('c', 'd')]), [])
-  t.strictSame([types('a/b', 'a/c'), types('a/b', 'c/d'), line('a/b', 'a/c')].map(ties), [
-    false, true, true
-  ])
+  t.strictSame(forbidden.filter(isAllowed).map(show), [])
+})
+
+void t.test('the cycle search finds every cycle, and no diamond', async (t) => {
+  const edges = (...pairs: string[]): Import[] =>
+    pairs.map(([from, to = '']) => ({ from: `${from}.ts`, to, typeOnly: true }))
+  t.strictSame(findCycles(edges('ab', 'bc', 'cb', 'de', 'ef', 'fd')), [['b', 'c'], ['d', 'e', 'f']])
+  t.strictSame(findCycles(edges('ab', 'ac', 'bd', 'cd')), [])
+})
+
+void t.test('the length check allows more lines for a file with one subject', async (t) => {
   const file = (lines: number, exports: number): string =>
     'export class A {}\n'.repeat(exports) + '//\n'.repeat(lines - exports)
   t.strictSame([file(400, 2), file(401, 2), file(600, 1), file(601, 1)].map(isTooLong), [
@@ -191,11 +228,6 @@ function isAllowed ({ from, to, typeOnly }: Import): boolean {
   return allows(packages, to) || (typeOnly && allows(packages, `type:${to}`))
 }
 
-/** False for an import of types in one folder: two files of one subject may name each other. */
-function ties ({ from, to, typeOnly }: Import): boolean {
-  return !typeOnly || dirname(from) !== dirname(to)
-}
-
 /** One subject may be longer. */
 function isTooLong (text: string): boolean {
   const lines = text.trimEnd().split('\n')
@@ -203,21 +235,30 @@ function isTooLong (text: string): boolean {
   return lines.length > (subjects.length === 1 ? 600 : 400)
 }
 
-/** The files of the first circle, with the first file repeated at the end. Empty without one. */
-function findCircle (lines: readonly Import[]): string[] {
-  const done = new Set<string>()
-  const search = (file: string, path: readonly string[]): string[] => {
-    if (path.includes(file)) return [...path.slice(path.indexOf(file)), file]
-    if (done.has(file)) return []
-    done.add(file)
-    for (const { from, to } of lines) {
-      const circle = from === `${file}.ts` ? search(to, [...path, file]) : []
-      if (circle.length > 0) return circle
-    }
-    return []
+/** Returns each group of files that can all reach each other through imports, sorted by name. */
+function findCycles (edges: readonly Import[]): string[][] {
+  const targets = new Map<string, string[]>()
+  for (const { from, to } of edges) {
+    const file = from.replace(/\.ts$/, '')
+    targets.set(file, [...targets.get(file) ?? [], to])
   }
-  const circles = lines.map(({ from }) => search(from.replace(/\.ts$/, ''), []))
-  return circles.find(({ length }) => length > 0) ?? []
+  const names = [...targets.keys()].sort()
+  const reachable = new Map(names.map((file) => [file, findReachable(file, targets)]))
+  const reaches = (from: string, to: string): boolean => reachable.get(from)?.has(to) === true
+  return names.flatMap((file) => {
+    const group = names.filter((other) => reaches(file, other) && reaches(other, file))
+    // Every member finds the same group, so only the first one reports it.
+    return group[0] === file ? [group] : []
+  })
+}
+
+function findReachable (file: string, targets: ReadonlyMap<string, string[]>): Set<string> {
+  const reachable = new Set(targets.get(file))
+  // The loop also visits the files that it adds to the set.
+  for (const next of reachable) {
+    for (const target of targets.get(next) ?? []) reachable.add(target)
+  }
+  return reachable
 }
 
 function show ({ from, to, typeOnly }: Import): string {
