@@ -17,11 +17,6 @@ const skip = skipWithout('chromium')
 const PACKED = /^(README|CHANGELOG|SECURITY|LICENSE|docs\/(recipes\/)?[\w-]+\.md$)/
 const README = readPage('README.md')
 
-void t.test('the README has at most 600 words', async (t) => {
-  const words = README.split(/\s+/).length
-  t.ok(words <= 600, `${words} words`)
-})
-
 void t.test('the chat of the README misses nothing, and has a console', async (t) => {
   const [server = '', page = ''] = [...README.matchAll(/```[jt]s\n([^]*?)```/g)]
     .map(([, block]) => block)

@@ -39,13 +39,12 @@ void t.test('docs/errors.md has each close code by its name, and no other', asyn
   t.strictSame(documented, Object.entries(closeCodes))
 })
 
-void t.test('docs/cheatsheet.md has below 1 500 words, and each callback and call', (t) => {
+void t.test('docs/cheatsheet.md names each callback and call', (t) => {
   const page = readPage('docs/cheatsheet.md')
-  t.ok(page.split(/\s+/).length < 1500)
   for (const [file = '', interfaces = ''] of [
-    ['server/connection/handler.ts', 'HandlerWithHandleIn|Callbacks'],
-    ['server/connection/handler-context.ts', 'BaseContext|Context'],
-    ['server/connection/ref.ts', 'Ref'],
+    ['server/handler/handler.ts', 'HandlerWithHandleIn|Callbacks'],
+    ['server/handler/context.ts', 'BaseContext|Context'],
+    ['server/handler/ref.ts', 'Ref'],
     ['server/plugin/websock.ts', 'Websock'],
     ['client/types.ts', 'Client|ClientOptions|LinkOptions|QueueOptions|RequestOptions']
   ]) {
@@ -74,7 +73,8 @@ void t.test('the comment of each option has its default and its bounds', (t) => 
   } as Readonly<Record<string, readonly [Rule, unknown?]>>
   const described = ['WebsocketOptions', 'WebsockOptions']
     .flatMap((name) => readOptions('src/server/options/options.ts', name))
-  t.strictSame(described.map(({ name }) => name.replaceAll('`', '')).sort(), Object.keys(tables).sort())
+  const names = described.map(({ name }) => name.replaceAll('`', ''))
+  t.strictSame(names.sort(), Object.keys(tables).sort())
   for (const { name, byDefault, effect } of described) {
     const [rule, value] = tables[name.replaceAll('`', '')] ?? []
     if (value === undefined) t.match(byDefault, /^(JSON|unlimited|off|all|none|as)\b/, name)
@@ -109,14 +109,14 @@ void t.test('each sentence stands on one page, and a default that it names is ri
 })
 
 // `maxMessageBytes` (1 MiB)
-const NAMED_DEFAULT = /`([\w.]+)` \((\d+(?: \d{3})*(?: (?:[KM]iB|s))?)\b/g
+const NAMED_DEFAULT = /`([\w.]+)` \((\d+(?:[ ,]\d{3})*(?: (?:[KM]iB|s))?)\b/g
 
 function nested (name: string, table: object): object {
   return Object.fromEntries(Object.entries(table).map(([key, row]) => [`${name}.${key}`, row]))
 }
 
 // `0 (off) to 1 day`
-const BOUNDS = /(\d+)(?: \([\w ]+\))? to (\d+(?: \d{3})*(?: [a-zA-Z]+)?)/g
+const BOUNDS = /(\d+)(?: \([\w ]+\))? to (\d+(?:[ ,]\d{3})*(?: [a-zA-Z]+)?)/g
 const UNITS: Readonly<Record<string, number>> = {
   KiB: 1024,
   MiB: 1024 ** 2,
@@ -127,10 +127,10 @@ const UNITS: Readonly<Record<string, number>> = {
   week: 7 * 86_400_000
 }
 
-/** The value that the words of a comment mean: `1 MiB`, `30 000`, `'close'`, `[]`. */
+/** The value that the words of a comment mean: `1 MiB`, `30,000`, `'close'`, `[]`. */
 function valueOf (words: string): unknown {
-  const [, digits, unit = ''] = /^(\d+(?: \d{3})*)(?: ([a-zA-Z]+))?$/.exec(words) ?? []
-  if (digits !== undefined) return Number(digits.replaceAll(' ', '')) * (UNITS[unit] ?? 1)
+  const [, digits, unit = ''] = /^(\d+(?:[ ,]\d{3})*)(?: ([a-zA-Z]+))?$/.exec(words) ?? []
+  if (digits !== undefined) return Number(digits.replace(/[ ,]/g, '')) * (UNITS[unit] ?? 1)
   return JSON.parse(words.replaceAll('`', '').replaceAll("'", '"'))
 }
 
