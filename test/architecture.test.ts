@@ -21,6 +21,7 @@ const RULES: Readonly<Record<string, readonly [ours: string, packages: string]>>
   'event-loop': ['', ''],
   'with-timeout': ['', ''],
   maps: ['', ''],
+  bytes: ['', 'node:buffer'],
   'time-series': ['', ''],
   'async-context': ['', 'node:async_hooks'],
   lifecycle: ['wire/.*', ''],
@@ -35,25 +36,25 @@ const RULES: Readonly<Record<string, readonly [ours: string, packages: string]>>
     'errors log foreign-value lifecycle handler/.*',
     'node:diagnostics_channel type:node:http type:fastify'
   ],
-  protocol: ['wire/.*', 'node:(buffer|zlib)'],
-  transport: ['wire/.* protocol/.* errors event-loop', 'node:(net|stream)'],
+  protocol: ['wire/.* bytes', 'node:(buffer|zlib)'],
+  transport: ['wire/.* protocol/.* bytes errors event-loop', 'node:(net|stream)'],
   handler: [
     'deprecated wire/.* errors foreign-value lifecycle questions options/(check|options)',
     'node:.* type:fastify'
   ],
   connection: [
     'deprecated wire/.* protocol/deflate transport/.* errors log foreign-value event-loop ' +
-    'questions async-context lifecycle maps handler/.* options/(check|options) telemetry/.*',
+    'questions async-context lifecycle maps bytes handler/.* options/(check|options) telemetry/.*',
     'node:.* type:fastify'
   ],
   messages: [
-    'wire/.* errors foreign-value lifecycle handler/.* connection/(dispatch|route-context)',
+    'wire/.* bytes errors foreign-value lifecycle handler/.* connection/(dispatch|route-context)',
     'node:util/types secure-json-parse'
   ],
-  engines: ['errors time-series options/check engine', 'node:.*'],
+  engines: ['bytes errors time-series options/check engine', 'node:.*'],
   pubsub: [
     'wire/.* errors time-series log throttled-logger foreign-value event-loop questions ' +
-    'async-context engine maps with-timeout handler/.* connection/system-message ' +
+    'async-context bytes engine maps with-timeout handler/.* connection/system-message ' +
     'options/(check|options) telemetry/(channels|stats)',
     'node:.* secure-json-parse'
   ],
