@@ -302,7 +302,7 @@ void t.test('zod schemas strip other properties with a binary codec too', async 
     })
   })
   const client = await connectAndSend(t, server.url('/'), encode({ n: 1 }))
-  t.strictSame(decode(await client.next() as Buffer), { n: 1, body: Uint8Array.of(1) })
+  t.strictSame(decode(await client.next() as Buffer), { n: 1, body: Buffer.of(1) })
   client.send(encode({ n: 2 }))
   t.equal((await client.closed).code, 1011, 'a message that does not match cannot be sent')
 })

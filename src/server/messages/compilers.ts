@@ -1,25 +1,20 @@
 /**
- * A validation function of a Fastify validator compiler. Returns a boolean and sets `errors`, or
- * returns `{ error }` or `{ value }`.
+ * What a Fastify validator compiler returns. The function either returns a boolean and sets
+ * `errors`, as Ajv does, or returns `{ error }` or `{ value }`.
  */
 export interface ValidateFunction {
   (data: unknown): unknown
-  /** Set by Ajv for a schema whose validation function returns promises. */
+  /** Set by Ajv when the function returns a promise. */
   readonly $async?: boolean
   errors?: ReadonlyArray<{ readonly instancePath?: string, readonly message?: string }> | null
 }
 
-/**
- * The compilers for the message schemas of a route. Each throws when it is given an invalid schema.
- */
+/** Compiles the message schemas of one route. Both compilers throw for an invalid schema. */
 export interface MessageCompilers {
-  /** Compiles a validation function that does not change the message. */
+  /** Compiles a validator. For JSON Schema it does not modify the message. */
   readonly validator: (schema: object) => ValidateFunction
-  /** Compiles a function that serializes only the properties that the schema names. */
+  /** Compiles a serializer that writes only the properties that the schema declares. */
   readonly serializer: (schema: object) => (message: unknown) => string
-  /**
-   * True for JSON Schema. For other kinds of schema, such as zod, the validator returns the
-   * stripped copy.
-   */
+  /** False for the schemas of zod and similar libraries, whose structure we do not inspect. */
   readonly isJsonSchema: (schema: object) => boolean
 }

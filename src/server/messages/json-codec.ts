@@ -3,23 +3,23 @@ import type { TextCodec } from '../../wire/codec.ts'
 import { checkAll } from './sendable.ts'
 
 interface JsonCodecOptions {
-  /** What happens for a `__proto__` key: Fastify's `onProtoPoisoning`. */
+  /** How to treat a `__proto__` key: Fastify's `onProtoPoisoning`. */
   readonly protoAction: 'error' | 'remove' | 'ignore'
-  /** What happens for a `constructor.prototype` key: Fastify's `onConstructorPoisoning`. */
+  /** How to treat a `constructor.prototype` key: Fastify's `onConstructorPoisoning`. */
   readonly constructorAction: 'error' | 'remove' | 'ignore'
 }
 
 /**
- * Builds the codec for JSON over text frames. It guards against prototype poisoning in the same way
- * as Fastify's body parser.
+ * Builds the default codec: JSON in text frames, with the same protection against prototype
+ * poisoning as Fastify's body parser.
  */
 export function buildJsonCodec (options: JsonCodecOptions): TextCodec {
   return {
     opcode: 'text',
-    decode: (text) => (isSuspect(text) ? parse(text, null, options) : parsePlain(text)),
+    decode: (text) => (needsSecureParse(text) ? parse(text, null, options) : parsePlain(text)),
     encode: (message) => {
       checkAll(message)
-      // The declared type is wrong: the result is undefined for undefined.
+      // Despite its declared type, JSON.stringify(undefined) returns undefined.
       const text = JSON.stringify(message) as string | undefined
       if (text === undefined) throw new TypeError(`${typeof message} is not JSON`)
       return text
@@ -32,8 +32,8 @@ const canLimitStackTraces =
   Object.getOwnPropertyDescriptor(Error, 'stackTraceLimit')?.writable === true
 
 /**
- * Parses JSON. Its error has no stack trace, because a hostile client may cause many. `parse` of
- * secure-json-parse does the same.
+ * Parses JSON without capturing a stack trace on failure, as secure-json-parse does. Stack traces
+ * are expensive, and a client can send many invalid messages.
  */
 function parsePlain (text: string): unknown {
   if (!canLimitStackTraces) return JSON.parse(text)
@@ -47,10 +47,10 @@ function parsePlain (text: string): unknown {
 }
 
 /**
- * Tells whether a text needs `parse` of secure-json-parse. Only a text with one of these parts can
- * match its regular expressions. It also removes a byte order mark.
+ * A fast pre-check for secure-json-parse. Its regular expressions can only match a text with one
+ * of these substrings. It also removes a byte order mark, which JSON.parse rejects.
  */
-function isSuspect (text: string): boolean {
+function needsSecureParse (text: string): boolean {
   return (
     text.includes('__proto__') ||
     text.includes('constructor') ||

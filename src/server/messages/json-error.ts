@@ -1,33 +1,37 @@
-/** V8 quotes this many characters before the wrong one. */
+/** The number of characters that V8 quotes before the offending one. */
 const QUOTED_BEFORE = 10
 
-const QUOTING = /^(Unexpected token '.+?'), (\.{3})?"(.*)"(?:\.{3})? is not valid JSON$/su
+const QUOTING_ERROR = /^(Unexpected token '.+?'), (\.{3})?"(.*)"(?:\.{3})? is not valid JSON$/su
 
 /**
- * Returns an error that says where a text is no JSON. V8 quotes the text around some places instead
- * of naming them, and a log must not have what clients send.
+ * Replaces a JSON syntax error that quotes the input with one that states the position. V8 quotes
+ * the text around some errors, and what a client sends must not reach the log. Other errors are
+ * returned unchanged.
  */
-export function withPlace (error: unknown, text: string): unknown {
+export function redactSyntaxError (error: unknown, text: string): unknown {
   try {
     if (!(error instanceof SyntaxError)) return error
-    const [, problem, dots, quoted = ''] = QUOTING.exec(error.message) ?? []
+    const [, problem, ellipsis, quoted = ''] = QUOTING_ERROR.exec(error.message) ?? []
     if (problem === undefined) return error
-    const at = dots === undefined ? findWrong(quoted) : text.indexOf(quoted) + QUOTED_BEFORE
-    return new SyntaxError(`${problem} in JSON at position ${at}`)
+    // Without a leading ellipsis, the quote starts at the beginning of the text.
+    const position = ellipsis === undefined
+      ? findUnexpectedToken(quoted)
+      : text.indexOf(quoted) + QUOTED_BEFORE
+    return new SyntaxError(`${problem} in JSON at position ${position}`)
   } catch {
-    // A codec may throw anything, also what cannot be examined.
+    // A codec can throw anything, including a value that throws when it is inspected.
     return error
   }
 }
 
-/** Returns the position of the first character that no JSON can have there. */
-function findWrong (text: string): number {
-  return Array.from({ length: text.length }, (_none, at) => at).findIndex((at) => {
+/** Finds the offending character by parsing ever longer prefixes. The text is a short quote. */
+function findUnexpectedToken (text: string): number {
+  for (let position = 0; position < text.length; position++) {
     try {
-      JSON.parse(text.slice(0, at + 1))
-      return false
+      JSON.parse(text.slice(0, position + 1))
     } catch (error) {
-      return (error as Error).message.startsWith('Unexpected token')
+      if ((error as Error).message.startsWith('Unexpected token')) return position
     }
-  })
+  }
+  return -1
 }

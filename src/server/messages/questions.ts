@@ -4,18 +4,18 @@ import type { AnyCodec } from '../../wire/codec.ts'
 import type { OutgoingFrame } from '../../wire/frame.ts'
 import { Mismatch, type Check } from './check.ts'
 import type { buildEncodeWith } from './encode.ts'
-import { buildSplit } from './receive.ts'
+import { buildSplit } from './split.ts'
 
 interface QuestionOptions {
   readonly codec: AnyCodec
   readonly json: boolean
   readonly encode: (message: unknown) => OutgoingFrame
   readonly encodeWith: ReturnType<typeof buildEncodeWith>
-  /** Undefined without a schema for answers. */
+  /** Validates answers. Undefined when the route has neither `answer` nor `receive`. */
   readonly check: Check | undefined
 }
 
-/** Builds the functions that `ws.ask` uses. */
+/** Builds the functions with which `ws.ask` encodes a question and reads its answer. */
 export function buildQuestions (options: QuestionOptions): QuestionCodec {
   const { codec, check = (answer) => answer } = options
   return {

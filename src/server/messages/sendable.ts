@@ -1,6 +1,6 @@
 import { toJson } from '../foreign-value.ts'
 
-/** Throws a TypeError when a part of the message cannot be held by JSON. */
+/** Throws a TypeError when JSON cannot represent a part of the message. */
 type CheckSendable = (value: unknown) => void
 
 interface Schema {
@@ -19,7 +19,7 @@ const COMPOSED = ['$ref', 'anyOf', 'oneOf', 'allOf', 'if', 'not', 'enum', 'const
 const LEAVES = new Set<unknown>(['string', 'number', 'integer', 'boolean', 'null'])
 
 /**
- * Builds a check that refuses functions and symbols, and undefined in arrays, in all parts that a
+ * Builds a check that rejects functions and symbols, and undefined in arrays, in all parts that a
  * JSON serializer of this schema reads.
  *
  * Without it, fast-json-stringify would write `undefined`, `null` or the source text of a function,
@@ -70,7 +70,7 @@ function isLeaf (schema: unknown): boolean {
 function checkItems (items: readonly unknown[], check: CheckSendable): void {
   for (let i = 0; i < items.length; i++) {
     const item = items[i]
-    if (item === undefined) refuse(item)
+    if (item === undefined) reject(item)
     check(item)
   }
 }
@@ -85,13 +85,13 @@ function buildCheckProperties (
   const lines = checks.map(([name, check], i) => {
     const value = `json[${JSON.stringify(name)}]`
     return check === checkLeaf
-      ? `if (typeof (v = ${value}) === 'function' || typeof v === 'symbol') refuse(v)`
+      ? `if (typeof (v = ${value}) === 'function' || typeof v === 'symbol') reject(v)`
       : `checks[${i}](${value})`
   })
   // eslint-disable-next-line no-new-func -- the names are the application's, and quoted
-  const look = new Function('checks', 'refuse', `return (json) => { let v\n${lines.join('\n')} }`)(
+  const look = new Function('checks', 'reject', `return (json) => { let v\n${lines.join('\n')} }`)(
     checks.map(([, check]) => check),
-    refuse
+    reject
   ) as (json: object) => void
   return (value) => {
     if (typeof value !== 'object' || value === null) return checkLeaf(value)
@@ -106,7 +106,7 @@ export function checkAll (value: unknown): void {
   if (typeof value !== 'object' || value === null) return checkLeaf(value)
   const json = toJson(value)
   if (json !== value) {
-    if (json === undefined) refuse(json)
+    if (json === undefined) reject(json)
     return checkAll(json)
   }
   if (Array.isArray(value)) checkItems(value, checkAll)
@@ -118,9 +118,9 @@ export function checkAll (value: unknown): void {
 }
 
 function checkLeaf (value: unknown): void {
-  if (typeof value === 'function' || typeof value === 'symbol') refuse(value)
+  if (typeof value === 'function' || typeof value === 'symbol') reject(value)
 }
 
-function refuse (value: unknown): never {
+function reject (value: unknown): never {
   throw new TypeError(`${typeof value === 'undefined' ? '' : 'a '}${typeof value} is not JSON`)
 }

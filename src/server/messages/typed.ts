@@ -1,15 +1,21 @@
 declare const kType: unique symbol
 
-/** Stands for a type without a schema. Created by {@link typed}. */
+/** A placeholder for a schema that only carries a TypeScript type. Created by {@link typed}. */
 export class TypeToken<out T> {
   declare readonly [kType]: T
 }
 
 /**
- * Declares a type without a schema: `info: typed<Tick>()`.
+ * Declares a TypeScript type in place of a schema.
  *
- * Nothing is checked at run time: with `receive`, the client may send anything that the codec can
- * decode.
+ * Nothing is validated or stripped at run time. Used for `receive`, it lets the client send
+ * anything that the codec can decode.
+ *
+ * @example
+ * schema: {
+ *   params: typed<{ room: string }>(),
+ *   websocket: { receive: ChatMessage, info: typed<{ kind: 'tick' }>() }
+ * }
  */
 export function typed<T> (): TypeToken<T> {
   return new TypeToken<T>()

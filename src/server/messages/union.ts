@@ -1,12 +1,12 @@
 export type Literal = string | number | boolean
 
-/** The members of a union, by the value of the discriminating field. */
+/** A union whose members can be told apart by the value of one field, the discriminator. */
 export interface DiscriminatedUnion {
   /** The path of the field in a message: `event`, `0` for the first item, `data/type`. */
   readonly field: string
   /** Reads the value of the field. Undefined when there is no literal. */
   readonly read: (message: unknown) => Literal | undefined
-  /** Several members with the same value are a union. */
+  /** The member for each value. Members that share a value are combined into a smaller union. */
   readonly members: ReadonlyMap<Literal, object>
 }
 
@@ -22,7 +22,7 @@ interface Schema {
 }
 
 // Keywords that may accompany `anyOf` without changing its meaning.
-const HARMLESS = new Set([
+const NEUTRAL_KEYWORDS = new Set([
   'anyOf',
   'oneOf',
   '$id',
@@ -39,10 +39,10 @@ export function membersOf (schema: object): readonly object[] {
   const { anyOf, oneOf } = schema as { anyOf?: unknown, oneOf?: unknown }
   const members: unknown = anyOf ?? oneOf
   if (!Array.isArray(members) || (anyOf !== undefined && oneOf !== undefined)) return []
-  const isHarmless = (key: string): boolean =>
-    HARMLESS.has(key) ||
+  const isNeutral = (key: string): boolean =>
+    NEUTRAL_KEYWORDS.has(key) ||
     (key === 'required' && members.every((member) => requiresAll(member, schema)))
-  return Object.keys(schema).every(isHarmless) ? members as readonly object[] : []
+  return Object.keys(schema).every(isNeutral) ? members as readonly object[] : []
 }
 
 /**
