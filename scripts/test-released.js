@@ -1,13 +1,13 @@
 'use strict'
 
-// Runs what was written against released versions on the source of today: `npm run test:released`.
-// Arguments go to tap.
+// Runs code written for released versions against the current source: `npm run test:released`.
+// Arguments are passed to tap.
 //
-// First the tests of test/released/, then those of the versions in its releases.json, the newest
-// first. From each commit come the tests that import only public entries, the type tests, the code
-// in the documents, and the example server with its tests. What has not changed since is left to
-// `npm test` and `npm run typecheck`; what is the same in two releases runs once.
-// test/released/corrected.js names the tests whose result was wrong.
+// The tests of test/released/ run first, then those of each version in its releases.json, newest
+// first. Each commit contributes the tests that import only public entries, its type tests, the
+// code blocks of its docs, and its example server. Unchanged files are left to `npm test` and
+// `npm run typecheck`, and a test that is identical in two releases runs once.
+// test/released/corrected.js lists the tests whose expected result was wrong.
 const { execFileSync, spawnSync } = require('node:child_process')
 const fs = require('node:fs')
 const { tmpdir } = require('node:os')
@@ -20,10 +20,10 @@ const ENTRIES = new Set([
   'index', 'client/index', 'testing/index', 'testing/engines/index', 'metrics/index',
   'asyncapi/index', 'engines/redis-engine', 'engines/nats-engine', 'engines/local-engine'
 ].map((name) => `src/${name}.ts`))
-// These test texts, sizes and layout, not what a program sees.
+// These test docs, size budgets and layout, which are not promises to programs.
 const NOT_PROGRAMS = /^test\/((docs|packaging|types|hostile|released)\/|client\/size\.|[^/]+$)/
 const NOT_IN_CI = /\.(long|hand)\.test\.ts$/
-/** The folders of the releases that have been tried. */
+/** The checkouts of the releases that have already run. */
 const trees = []
 const folder = fs.mkdtempSync(join(tmpdir(), 'fastify-websock-released-'))
 try {
@@ -34,7 +34,7 @@ try {
   fs.rmSync(folder, { recursive: true, force: true })
 }
 
-/** Tells of each step whether it passes. `tests`: the only files to run, if not all are meant. */
+/** Returns whether each step passed. `tests` restricts the run to these files. */
 function tryRelease ({ version, commit, tests }) {
   const tree = join(folder, commit)
   checkOut(commit, tree)
@@ -47,16 +47,22 @@ function tryRelease ({ version, commit, tests }) {
   return tests ? passes : [...passes, compileTypes(tree), compileDocs(tree)]
 }
 
-/** Writes tests, example and documents of the commit to a folder, beside all else of today. */
+/** Combines the commit's tests, example and docs with the current version of everything else. */
 function checkOut (commit, tree) {
   fs.mkdirSync(tree)
   for (const name of fs.readdirSync(ROOT)) {
     if (/^(\..*|node_modules|test|example|docs|\w+\.md)$/.test(name)) continue
     fs.cpSync(join(ROOT, name), join(tree, name), { recursive: true })
   }
-  // Its tests and programs load the library from index.js.
-  extract(commit, tree, ['test', 'example', 'index.js', 'docs', ':(glob)*.md'])
+  // Up to 0.3.0, tests and programs load the library from index.js.
+  extract(commit, tree, ['test', 'example', 'docs', ':(glob)*.md', ...entryOf(commit)])
   fs.symlinkSync(join(ROOT, 'node_modules'), join(tree, 'node_modules'))
+}
+
+/** Returns `['index.js']` if the commit has that file: `git archive` fails on a missing path. */
+function entryOf (commit) {
+  const { stdout } = spawnSync('git', ['ls-tree', '--name-only', commit, 'index.js'], { cwd: ROOT })
+  return stdout.length > 0 ? ['index.js'] : []
 }
 
 function extract (commit, tree, paths) {
@@ -88,7 +94,7 @@ function compileExample (tree) {
 function compileTypes (tree) {
   const types = filesBelow(tree, 'test/types').filter((file) => file.endsWith('.test-d.ts'))
   if (!hasChanged(tree, types)) return true
-  // A mistake that was refused may be allowed now.
+  // A later release may accept code that an earlier one rejected.
   for (const file of types) {
     const text = fs.readFileSync(join(tree, file), 'utf8')
     fs.writeFileSync(join(tree, file), text.replaceAll('@ts-expect-error', '@ts-ignore'))
@@ -98,18 +104,18 @@ function compileTypes (tree) {
   return run(tree, 'tsc', ['-p', 'tsconfig.types.json'])
 }
 
-/** Compiles the code in the documents. */
+/** Compiles the code blocks of the docs. */
 function compileDocs (tree) {
   return runTests(tree, filesBelow(tree, 'test/docs').filter((file) => /code-blocks/.test(file)))
 }
 
-/** Tells whether a file is a test that CI runs and that uses the library as a program does. */
+/** Whether a file is a test that CI runs and that imports only public entries. */
 function isProgram (tree, file) {
   return file.endsWith('.test.ts') && !NOT_IN_CI.test(file) && !NOT_PROGRAMS.test(file) &&
     reachedFrom(tree, file).every((name) => !name.startsWith('src/') || ENTRIES.has(name))
 }
 
-/** Tells whether neither `npm test` nor a later release runs the same test of the same programs. */
+/** Whether a test differs from its copies in the current tree and in every later release. */
 function isNew (tree, file) {
   const reached = reachedFrom(tree, file)
   const programs = reached.filter((name) => !name.startsWith('test/helpers/'))
@@ -117,8 +123,8 @@ function isNew (tree, file) {
 }
 
 /**
- * The file, those that it imports, directly or not, and the folders whose programs it starts. The
- * source of the library is not entered.
+ * Lists a file, its transitive imports, and the folders whose programs it starts. Imports inside
+ * the library's source are not followed.
  */
 function reachedFrom (tree, file, reached = new Set()) {
   if (reached.has(file)) return []
@@ -149,7 +155,7 @@ function filesBelow (tree, path) {
     .filter((file) => !file.startsWith('example/dist/'))
 }
 
-/** Runs a program of `node_modules`. Tells whether it succeeds. */
+/** Runs a program from `node_modules`, and returns whether it succeeded. */
 function run (cwd, program, args, variables) {
   const env = { ...process.env, ...variables }
   return spawnSync(join(ROOT, 'node_modules/.bin', program), args, { cwd, env, stdio: 'inherit' })

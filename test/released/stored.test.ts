@@ -1,15 +1,14 @@
 import { copyFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import v8 from 'node:v8'
 import { createClient, RESP_TYPES } from 'redis'
 import t, { type Test } from 'tap'
 import { localEngine } from '../../src/engines/local-engine.ts'
 import { redisEngine, type RedisEngineOptions } from '../../src/engines/redis-engine.ts'
-import { topic, typed, type Engine, type KeptTopic } from '../../src/index.ts'
+import { topic, type KeptTopic } from '../../src/index.ts'
 import { createFolder, REDIS, startBroker } from '../helpers/brokers.ts'
-import { connect, type Client } from '../helpers/client.ts'
-import { startServer, type Teardown, type TestServer } from '../helpers/server.ts'
+import type { Teardown, TestServer } from '../helpers/server.ts'
 import { DATABASES, skipWithoutSqlite } from '../helpers/sqlite.ts'
+import { ageSqliteFile, follow, next, startFollowing, type Message } from './stored-helpers.ts'
 import stored from './stored/0.3.0.json'
 import storedInFile from './stored/0.4.0.json'
 
@@ -19,15 +18,13 @@ import storedInFile from './stored/0.4.0.json'
 // stored/0.4.0.db is a SQLite file of 0.4.0 with the same topics, as far as they are `plain`. Each
 // message has the id ['stored', its index].
 
-interface Message { readonly event: string, readonly [name: string]: unknown }
-
 interface Written {
   readonly engine: keyof typeof ENGINES
   readonly name: string
   readonly keep: KeptTopic['keep']
   readonly messages: readonly Message[]
   /** How many of the newest messages had not expired. */
-  readonly lives: number
+  readonly unexpired: number
 }
 
 const ENGINES: Record<'plain' | 'prefix' | 'sharded', RedisEngineOptions> = {
@@ -67,8 +64,9 @@ const TOPICS: readonly Written[] = ([
   ['prefix', 'plain', keep, say(2, () => ({ other: true })), 2],
   ['sharded', 'plain', keep, say(4, () => ({ sharded: true })), 4],
   ['sharded', 'ö {x} y', { ...ten, messages: 2 }, say(4), 2]
-] as const).map(([engine, name, keep, messages, lives]) =>
-  ({ engine, name, keep, messages, lives }))
+] as const).map(([engine, name, keep, messages, unexpired]) =>
+  ({ engine, name, keep, messages, unexpired }))
+const topics = TOPICS.map(({ name, keep }) => topic<{ Message: Message }>(name, { keep }))
 
 void t.test('clients continue from each position in a Redis that 0.3.0 has written', async (t) => {
   const redis = await startBroker(t, REDIS, (folder) =>
@@ -76,7 +74,8 @@ void t.test('clients continue from each position in a Redis that 0.3.0 has writt
   const url = `redis://127.0.0.1:${redis.port}`
   const servers = new Map<string, TestServer>()
   for (const [name, options] of Object.entries(ENGINES)) {
-    servers.set(name, await startFollowing(t, redisEngine(createClient({ url }), options)))
+    const engine = redisEngine(createClient({ url }), options)
+    servers.set(name, await startFollowing(t, engine, topics))
   }
   const move = await moveTimes(t, url)
   await continueAll(t, servers, stored.positions.map((positions) => positions.map(move)))
@@ -88,20 +87,13 @@ for (const [name, Database] of DATABASES.size > 0 ? DATABASES : [['SQLite', unde
   }, async (t) => {
     const folder = createFolder(t)
     await copyFile(join(__dirname, 'stored/0.4.0.db'), join(folder, 'log.db'))
-    const database = new (Database as NonNullable<typeof Database>)(join(folder, 'log.db'))
-    const age = Date.now() - storedInFile.savedAt
-    database.exec(`
-      UPDATE topics SET usedAt = usedAt + ${age}, dueAt = dueAt + ${age};
-      UPDATE entries SET at = at + ${age};
-      UPDATE marks SET at = at + ${age};
-      UPDATE senders SET at = at + ${age}`)
-    database.close()
-    const server = await startFollowing(t, localEngine(folder, { Database }))
+    ageSqliteFile(Database!, join(folder, 'log.db'), storedInFile.savedAt)
+    const server = await startFollowing(t, localEngine(folder, { Database }), topics)
     const { websock } = server.app
     const positions = storedInFile.positions[1] as string[]
     const again = positions.slice(1).map((_, n) =>
-      websock.broadcast(topicOf(1), { event: 'again' }, { id: ['stored', `${n}`] }))
-    t.strictSame(await Promise.all(again), positions.slice(1), 'ids are known')
+      websock.broadcast(topics[1]!, { event: 'again' }, { id: ['stored', `${n}`] }))
+    t.strictSame(await Promise.all(again), positions.slice(1), 'repeated ids are deduplicated')
     await continueAll(t, new Map([['plain', server]]), storedInFile.positions)
   })
 }
@@ -110,7 +102,7 @@ for (const [name, Database] of DATABASES.size > 0 ? DATABASES : [['SQLite', unde
 async function continueAll (
   t: Test, servers: ReadonlyMap<string, TestServer>, stored: ReadonlyArray<readonly string[]>
 ): Promise<void> {
-  for (const [i, { engine, name, keep, messages, lives }] of TOPICS.entries()) {
+  for (const [i, { engine, name, keep, messages, unexpired }] of TOPICS.entries()) {
     const server = servers.get(engine)
     if (server === undefined) continue
     await t.test(`${engine}: ${JSON.stringify(name)}`, async (t) => {
@@ -120,16 +112,16 @@ async function continueAll (
       const clients = await Promise.all(positions.map(async (since, after) => {
         const client = await follow(t, server, i, since)
         const missed = messages.length - after
-        // What is kept follows when all that was missed is. Otherwise the newest two do.
-        const recovered = missed <= lives
+        // A client that cannot recover receives the last two messages.
+        const recovered = missed <= unexpired
         t.match(await next(client), { event: 'joined', recovered }, `after message ${after}`)
-        const first = recovered ? after : messages.length - Math.min(2, lives)
+        const first = recovered ? after : messages.length - Math.min(2, unexpired)
         for (const message of numbered.slice(first)) t.strictSame(await next(client), message)
         return client
       }))
-      const position = await server.app.websock.broadcast(topicOf(i), { event: 'new' })
+      const position = await server.app.websock.broadcast(topics[i]!, { event: 'new' })
       const added = { event: 'new', [field]: position }
-      for (const client of clients) t.strictSame(await next(client), added, 'nothing else came')
+      for (const client of clients) t.strictSame(await next(client), added, 'no other message arrives')
       const late = await follow(t, server, i, positions.at(-1))
       t.match(await next(late), { event: 'joined', recovered: true })
       t.strictSame(await next(late), added, 'a new message continues the log')
@@ -137,47 +129,9 @@ async function continueAll (
   }
 }
 
-/** Starts an app with a route that follows any of the topics. */
-async function startFollowing (t: Teardown, engine: Engine): Promise<TestServer> {
-  const codec = {
-    opcode: 'binary' as const,
-    encode: (value: unknown) => v8.serialize(value),
-    decode: (bytes: Uint8Array): unknown => v8.deserialize(bytes)
-  }
-  const server = await startServer(t, (app) => app.get('/:i', {
-    schema: {
-      params: typed<{ i: string }>(),
-      querystring: typed<{ since: string }>(),
-      websocket: { send: typed<Message>() }
-    },
-    websocketOptions: { codec, maxBufferedBytes: 10_000_000 },
-    websocketHandler: {
-      init: async ({ params, query }, ws) => ws.push({
-        event: 'joined',
-        ...await ws.follow(topicOf(Number(params.i)), query.since, { last: 2 })
-      })
-    }
-  }), { websock: { engine } })
-  await server.app.websock.engineReady()
-  return server
-}
-
-function topicOf (i: number): KeptTopic<Message> {
-  const { name, keep } = TOPICS[i] as Written
-  return topic<{ Message: Message }>(name, { keep })
-}
-
-function follow (t: Teardown, server: TestServer, i: number, since = ''): Promise<Client> {
-  return connect(t, server.url(`/${i}?${new URLSearchParams({ since })}`))
-}
-
-async function next (client: Client): Promise<unknown> {
-  return v8.deserialize(await client.next() as Buffer)
-}
-
 /**
- * Makes the data as old as it was when it was written. Ids begin with the time in microseconds.
- * Returns a function that moves the id in a position in the same way.
+ * Shifts all times in Redis by the age of the dump. Entry ids begin with a time in microseconds.
+ * Returns a function that shifts the id in a position likewise.
  */
 async function moveTimes (t: Teardown, url: string): Promise<(position: string) => string> {
   const client = createClient({ url })
