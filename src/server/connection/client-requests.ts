@@ -10,48 +10,54 @@ export interface RequestsOwner extends ConnectionCore {
 }
 
 /**
- * The questions to the client of one connection. Their answers do not wait in the mailbox: the
- * callback that awaits one would be in front of it.
+ * The server's pending requests to one client (`ws.ask`). Responses bypass the mailbox: they would
+ * be queued behind the callback that awaits them, which would deadlock.
  */
-export class ClientQuestions {
+export class ClientRequests {
   readonly #connection: RequestsOwner
   readonly #questions: Questions
   readonly #prefix: string
-  /** The refs stand in texts as they are. Otherwise each message has to be decoded. */
-  #searchesText: boolean
-  /** The number of the letter that was delivered last when a question was asked. */
+  /**
+   * Whether correlation ids appear verbatim in text frames, so that a substring search can rule out
+   * a response. Otherwise every frame must be decoded.
+   */
+  #canSearchText: boolean
+  /** The connection's `delivered` count at the time of the latest request. */
   #askedAfter = -1
-  /** The rejection of all questions after the end. */
-  #end: Error | undefined
+  /** The error that every request rejects with once the connection is closing. */
+  #closedError: Error | undefined
 
   constructor (connection: RequestsOwner) {
     this.#connection = connection
     this.#questions = new Questions(connection.appIo.loop)
     this.#prefix = prefixOf(connection.id)
-    this.#searchesText = !connection.route.takesParts
+    this.#canSearchText = !connection.route.takesParts
   }
 
-  /** Questions without an answer. */
+  /** The number of requests without a response. */
   get waiting (): number { return this.#questions.size }
 
-  /** The last question was asked since the last letter was delivered, and one waits. */
-  get isOfCallback (): boolean {
+  /** Whether a request is pending and the latest one was made since the last delivery. */
+  get isAskedByCallback (): boolean {
     return this.waiting > 0 && this.#askedAfter === this.#connection.delivered
   }
 
-  /** Sends a question, and resolves with the answer. `given`: the ref of another node that asks. */
-  async ask (question: unknown, limits: AskLimits, given?: string): Promise<unknown> {
+  /**
+   * Sends a request and resolves with the response. `remoteRef` is the correlation id of a request
+   * from another node.
+   */
+  async ask (question: unknown, limits: AskLimits, remoteRef?: string): Promise<unknown> {
     const { ending, limits: { maxTasks }, mailbox, route } = this.#connection
     if (ending) this.end()
-    if (this.#end !== undefined) throw this.#end
-    const ref = given ?? this.#questions.createRef(this.#prefix)
+    if (this.#closedError !== undefined) throw this.#closedError
+    const ref = remoteRef ?? this.#questions.createRef(this.#prefix)
     const frame = route.questions.encode(putRef(question, ref), ref)
     if (this.waiting >= maxTasks) {
       throw new FST_WEBSOCK_LIMIT_REACHED(maxTasks, 'questions', 'maxTasks')
     }
     this.#askedAfter = this.#connection.delivered
-    this.#searchesText &&= typeof frame.data === 'string' && frame.data.includes(ref)
-    const settled = this.#questions.wait(ref, limits, () => mailbox.full ? FULL : '')
+    this.#canSearchText &&= typeof frame.data === 'string' && frame.data.includes(ref)
+    const settled = this.#questions.wait(ref, limits, () => mailbox.full ? MAILBOX_FULL_HINT : '')
     if (!this.#connection.sendFrames(frame)) this.#questions.fail(ref, 'it reads too slowly')
     const outcome = await settled
     this.#connection.workEnded()
@@ -59,11 +65,12 @@ export class ClientQuestions {
   }
 
   /**
-   * Takes a frame with an answer, also one that nobody awaits any more. Of a frame that may have
-   * several messages it posts the others. False for any other frame.
+   * Inspects a received frame and returns true if it has consumed it. It consumes responses,
+   * including late ones. With a batching codec it consumes every decodable frame, and posts the
+   * messages that are not responses to the mailbox.
    */
   take (frame: string | Buffer, bytes: number): boolean {
-    if (this.#searchesText && typeof frame === 'string' && !frame.includes(this.#prefix)) {
+    if (this.#canSearchText && typeof frame === 'string' && !frame.includes(this.#prefix)) {
       return false
     }
     const { mailbox, route: { firstCallback, questions, takesParts } } = this.#connection
@@ -71,7 +78,7 @@ export class ClientQuestions {
     const others = parts?.filter(({ message }) => !this.#settle(message))
     if (!takesParts || others === undefined) return others?.length !== parts?.length
     for (const input of others) {
-      // The frame is kept until its last message is handled.
+      // The last message carries the frame's size, because the frame is in memory until then.
       mailbox.post({ callback: firstCallback, bytes: input === others.at(-1) ? bytes : 0, input })
     }
     return true
@@ -85,15 +92,18 @@ export class ClientQuestions {
     return ref !== undefined
   }
 
-  /** Nobody will answer any more. */
+  /** Rejects all pending and future requests, because the connection is closing. */
   end (): void {
-    const error = (this.#end ??= new FST_WEBSOCK_NO_ANSWER('its connection has ended'))
+    const error = (this.#closedError ??= new FST_WEBSOCK_NO_ANSWER('its connection has ended'))
     this.#questions.end(() => { throw error })
   }
 
-  /** True for the rejection by the end, which is no failure of the handler. */
-  isEnd (error: unknown): boolean { return this.#end !== undefined && error === this.#end }
+  /** Whether `error` is the rejection from `end`, which does not count as a handler failure. */
+  isClosedError (error: unknown): boolean {
+    return this.#closedError !== undefined && error === this.#closedError
+  }
 }
 
-const FULL = '. It cannot be heard: the mailbox is full. Ask in a task of ws.run, and let ' +
+const MAILBOX_FULL_HINT =
+  '. It cannot be heard: the mailbox is full. Ask in a task of ws.run, and let ' +
   '`maxTasks` be as many as the client sends requests at once'

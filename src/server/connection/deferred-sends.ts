@@ -7,103 +7,108 @@ export interface DeferredSendsOwner extends ConnectionCore {
   closeSlowPeer (bufferedBytes: number): void
 }
 
-interface Held {
-  /** What a task has sent, or a broadcast. */
+interface Deferred {
+  /** A frame that a task has sent, or a broadcast. */
   readonly message: OutgoingFrame | PreparedMessage
   readonly bytes: number
-  /** On a topic that the callback has subscribed to. */
-  readonly isLive: boolean
+  /** Whether it is a broadcast on a topic that the running callback has subscribed to. */
+  readonly isFromNewTopic: boolean
 }
 
 /**
- * What follows the result of the running callback: messages of the topics that it has subscribed
- * to, so that a snapshot in the result comes first, and what its tasks have sent at once.
+ * Buffers outgoing messages that must follow the running callback's result. There are two kinds:
  *
- * A callback may await its own task. So what tasks send waits for no callback that awaits.
+ * - Broadcasts on topics that the callback has subscribed to. They wait for the result, however
+ *   long it takes, so that a snapshot in the result arrives before the updates to it.
+ * - Messages that a task sends right after the callback has started it. They only wait for a
+ *   callback that does not await anything, because a callback may await its own task.
  */
-export class AfterResult {
+export class DeferredSends {
+  /** The topics that the running callback has subscribed to. */
   readonly topics = new Set<string>()
-  readonly followings: Cursor[] = []
-  /** Bytes that are held. */
+  /** The cursors that the running callback has opened. Their replay starts after the result. */
+  readonly cursors: Cursor[] = []
+  /** The total size of the buffered messages. */
   bytes = 0
   readonly #connection: DeferredSendsOwner
-  #held: Held[] = []
-  /** Number of broadcasts refused because `maxBufferedBytes` wait already. */
-  #refused = 0
-  /** What is sent now follows the result: a task sends it, or has sent something before it. */
-  #holdsAll = false
+  #deferred: Deferred[] = []
+  /** The number of broadcasts rejected because `maxBufferedBytes` were already buffered. */
+  #rejected = 0
+  /** Whether a message that is sent now counts as a task's, and is therefore deferred. */
+  #isInTask = false
 
   constructor (connection: DeferredSendsOwner) {
     this.#connection = connection
   }
 
-  /** Calls a function that starts a task. */
+  /** Calls `start`, which starts a task, and defers what the task sends immediately. */
   startTask<Result> (start: () => Result): Result {
-    const held = this.#holdsAll
-    this.#holdsAll = true
-    // The result of an async callback that awaits nothing is there one microtask later.
+    const wasInTask = this.#isInTask
+    this.#isInTask = true
+    // The result of an async callback that awaits nothing arrives one microtask later. Keep
+    // deferring until then, and flush afterwards if the callback is still running.
     queueMicrotask(() => {
-      this.#holdsAll = true
-      queueMicrotask(() => this.sendOfTasks())
+      this.#isInTask = true
+      queueMicrotask(() => this.flushTaskMessages())
     })
     try {
       return start()
     } finally {
-      this.#holdsAll = held
+      this.#isInTask = wasInTask
     }
   }
 
-  /** Returns false when the frames need not wait, or when too many do. */
+  /** Buffers the frames of `ws.send`. Returns false if the caller must send them now. */
   holdFrames (frames: OutgoingFrame | OutgoingFrame[]): boolean {
-    if (!this.#mayHoldAll()) return false
-    for (const frame of [frames].flat()) this.#hold(frame, frame.data.length, false)
+    if (!this.#defersTaskMessages()) return false
+    for (const frame of [frames].flat()) this.#defer(frame, frame.data.length, false)
     return true
   }
 
-  /** Returns false when the broadcast need not wait. */
+  /** Buffers a broadcast. Returns false if the caller must send it now. */
   holdBroadcast (message: PreparedMessage, topic: string): boolean {
-    const isLive = this.topics.has(topic)
-    if (!isLive && !this.#mayHoldAll()) return false
-    if (this.#isFull) this.#refused++
-    else this.#hold(message, message.frame(undefined).bytes.length, isLive)
+    const isFromNewTopic = this.topics.has(topic)
+    if (!isFromNewTopic && !this.#defersTaskMessages()) return false
+    if (this.#isFull) this.#rejected++
+    else this.#defer(message, message.frame(undefined).bytes.length, isFromNewTopic)
     return true
   }
 
-  /** What tasks send does not wait when too much does: the client may read it already. */
-  #mayHoldAll (): boolean {
-    if (this.#holdsAll && this.#isFull) this.sendOfTasks()
-    return this.#holdsAll
+  /** A full buffer is flushed rather than treated as a slow peer: the client may well keep up. */
+  #defersTaskMessages (): boolean {
+    if (this.#isInTask && this.#isFull) this.flushTaskMessages()
+    return this.#isInTask
   }
 
   get #isFull (): boolean { return this.bytes >= this.#connection.limits.maxBufferedBytes }
 
-  #hold (message: Held['message'], bytes: number, isLive: boolean): void {
-    this.#held.push({ message, bytes, isLive })
+  #defer (message: Deferred['message'], bytes: number, isFromNewTopic: boolean): void {
+    this.#deferred.push({ message, bytes, isFromNewTopic })
     this.bytes += bytes
   }
 
-  /** Sends what is held. Called when the result of the callback has been sent. */
+  /** Sends everything that is buffered. Called after the callback's result has been sent. */
   send (): void {
-    for (const following of this.followings) following.start()
+    for (const cursor of this.cursors) cursor.start()
     const { bytes } = this
-    this.#sendHeld(() => true)
-    if (this.#refused === 0) return
+    this.#flush(() => true)
+    if (this.#rejected === 0) return
     const { limits: { slowPeer }, transport: { queue } } = this.#connection
-    if (slowPeer === 'drop') queue.drop(this.#refused)
+    if (slowPeer === 'drop') queue.drop(this.#rejected)
     else this.#connection.closeSlowPeer(bytes)
   }
 
-  /** Sends what tasks have sent, and does not wait for the result. */
-  sendOfTasks (): void {
-    this.#holdsAll = false
-    this.#sendHeld(({ isLive }) => !isLive)
+  /** Sends the tasks' messages without waiting for the result, and stops deferring them. */
+  flushTaskMessages (): void {
+    this.#isInTask = false
+    this.#flush(({ isFromNewTopic }) => !isFromNewTopic)
   }
 
-  #sendHeld (isDue: (held: Held) => boolean): void {
+  #flush (isDue: (deferred: Deferred) => boolean): void {
     const { queue } = this.#connection.transport
-    const held = this.#held
-    this.#held = held.filter((one) => !isDue(one))
-    for (const { message, bytes } of held.filter(isDue)) {
+    const all = this.#deferred
+    this.#deferred = all.filter((deferred) => !isDue(deferred))
+    for (const { message, bytes } of all.filter(isDue)) {
       this.bytes -= bytes
       if (message instanceof PreparedMessage) queue.broadcast(message)
       else queue.sendNow(message)

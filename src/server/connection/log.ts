@@ -2,21 +2,23 @@ import { writeLog, type Log } from '../log.ts'
 import { problemOf } from '../telemetry/connection-log.ts'
 import type { RouteContext, Mistake } from './route-context.ts'
 
-/** Logs the failure of a callback. */
-export function writeFailure (log: Log, error: unknown, callback: string): void {
+/** Logs an error that a callback threw or rejected with. */
+export function logCallbackFailure (log: Log, error: unknown, callback: string): void {
   writeLog(log, 'error', { err: error, callback }, 'a websocket callback failed')
 }
 
-/** Logs a stop with an error: a stop by the handler, or the answer to an invalid message. */
-export function writeStop (log: Log, error: unknown, code: number): void {
+/** Logs a close with an error, caused by `ws.stop(error)` or by an invalid message. */
+export function logStop (log: Log, error: unknown, code: number): void {
   const problem = problemOf(error)
   if (problem === undefined) {
     writeLog(log, 'info', { err: error, code }, 'a websocket was stopped with an error')
-  // Without the stack trace, which shows only this library: a hostile client can cause many lines.
-  } else writeLog(log, 'info', { code, problem }, 'a websocket message was refused')
+  } else {
+    // No stack trace: it would show only library code, and a client can trigger this at will.
+    writeLog(log, 'info', { code, problem }, 'a websocket message was refused')
+  }
 }
 
-const MISTAKES: Readonly<Record<Mistake, string>> = {
+const WARNINGS: Readonly<Record<Mistake, string>> = {
   info: 'an info was dropped: the route has no handleInfo. Add one, or do not post or publish to ' +
     'its connections',
   message:
@@ -27,13 +29,13 @@ const MISTAKES: Readonly<Record<Mistake, string>> = {
     'Write `return ws.push(…)`, or call ws.send(…) or ws.close(…), which take effect at once',
   waiting:
     'a callback has run for 5 s, and messages of its client wait for its end. If it awaits one ' +
-    'of them, it never ends: ask with `await ws.ask(…)`. Do in a task of ws.run(…) what takes long',
+    'of them, it never ends: ask with `await ws.ask(…)`. Move slow work into a ws.run(…) task',
   tasks:
     'messages of a client have waited for 5 s, because `maxTasks` tasks run and none has ended. ' +
     'If tasks await these messages, they never end: ask with `await ws.ask(…)`, or raise `maxTasks`'
 }
 
-/** Warns of a mistake once for each route. */
+/** Logs a warning about a mistake in a handler, once per route. */
 export function warnOnce (
   { warned }: Pick<RouteContext, 'warned'>,
   log: Log,
@@ -41,5 +43,5 @@ export function warnOnce (
 ): void {
   if (warned.has(mistake)) return
   warned.add(mistake)
-  writeLog(log, 'warn', {}, `${MISTAKES[mistake]} (logged once for each route)`)
+  writeLog(log, 'warn', {}, `${WARNINGS[mistake]} (logged once for each route)`)
 }

@@ -3,131 +3,130 @@ import type { EventLoop, TurnTask } from '../event-loop.ts'
 import type { ResolvedOptions } from '../options/options.ts'
 
 export interface MailboxItem {
-  /** Payload bytes of a frame. Letters that are not frames have none. */
+  /** The payload size of a received frame. Undefined for infos and system messages. */
   readonly bytes?: number
   /**
-   * True for a system message, which is never refused. All other letters without `bytes` are infos.
+   * True for a system message, which is never rejected. Any other item without `bytes` is an info.
    */
   readonly isSystem?: true
 }
 
 type Limits = Pick<ResolvedOptions, 'maxMailboxLength' | 'maxMailboxBytes' | 'maxMailboxInfos'>
 
-/** `enter`: calls a function in the async context in which letters are delivered. */
-export interface MailboxOwner<L extends MailboxItem> extends Pick<AsyncContext, 'enter'> {
+/** What a mailbox needs from its connection. `enter` runs a function in its async context. */
+export interface MailboxOwner<Item extends MailboxItem> extends Pick<AsyncContext, 'enter'> {
   readonly limits: Limits
   readonly appIo: { readonly loop: Pick<EventLoop, 'atEndOfTurn'> }
   /**
-   * Handles one letter. Must not throw. False: the letter is still being handled. The owner calls
-   * `Mailbox.next` later, and nothing else starts before that.
+   * Handles one item, and must not throw. Returning false suspends delivery until the owner calls
+   * `Mailbox.next`.
    */
-  deliver (letter: L): boolean
-  /** True: a limit is reached, pause reading. False: resume reading. */
+  deliver (item: Item): boolean
+  /** Called with true when a frame limit is reached, and with false when reading may resume. */
   holdReading (full: boolean): void
-  /** True: `LONG_MAILBOX` letters wait. False: the mailbox has become empty. */
+  /** Called with true when `LONG_MAILBOX` items are queued, and with false when none are left. */
   mailboxIsLong (isLong: boolean): void
 }
 
-/** Number of waiting letters from which `stats()` lists a mailbox. */
+/** The number of queued items at which `stats()` lists a mailbox as long. */
 export const LONG_MAILBOX = 16
 
 /**
- * Delivers letters one at a time, in order. A letter for an idle mailbox is handled synchronously,
- * without a promise.
+ * A connection's FIFO queue, which delivers one item at a time. A frame that arrives at an idle
+ * mailbox is handled synchronously, without a promise.
  *
- * Letters are handled in the async context of the owner. It is entered once for each read, and once
- * for all letters that are handled in a row.
+ * Items are handled in the owner's async context. It is entered once per socket read and once per
+ * run of consecutive items, not once per item.
  */
-export class Mailbox<L extends MailboxItem> implements TurnTask {
-  readonly #owner: MailboxOwner<L>
+export class Mailbox<Item extends MailboxItem> implements TurnTask {
+  readonly #owner: MailboxOwner<Item>
   /**
-   * The waiting letters, from `#head` on. A ring buffer would be smaller, but an array grows
-   * faster, and it is undefined most of the time.
+   * The queued items, starting at `#head`. A ring buffer would be smaller, but an array grows
+   * faster, and this field is undefined most of the time.
    */
-  #letters: Array<L | undefined> | undefined
+  #items: Array<Item | undefined> | undefined
   #head = 0
-  /** Numbers of waiting frames, of their bytes, and of waiting infos. */
+  /** The number of queued frames, their total bytes, and the number of queued infos. */
   #frames = 0
   #bytes = 0
   #infos = 0
-  /** Letters offered in this turn. They are put behind the others at its end. */
-  #staged: L[] | undefined
+  /** Items offered during this event loop turn. `endTurn` appends them to the queue. */
+  #staged: Item[] | undefined
   #busy = false
-  /** The letter that is being handled goes on later. */
-  #waits = false
+  /** Whether `deliver` has returned false and the owner has not called `next` yet. */
+  #suspended = false
+  /** Whether the owner has been asked to pause reading. */
   #full = false
-  /** The owner has been notified that the mailbox is long. */
+  /** Whether the owner has been notified that the mailbox is long. */
   #long = false
   #closed: false | 'retained' | 'dropped' = false
 
-  constructor (owner: MailboxOwner<L>) {
+  constructor (owner: MailboxOwner<Item>) {
     this.#owner = owner
   }
 
-  /**
-   * Number of waiting letters, including those offered in this turn, without the one being handled.
-   */
+  /** The number of queued and staged items, excluding the one being handled. */
   get length (): number {
     return (
-      (this.#letters === undefined ? 0 : this.#letters.length - this.#head) +
+      (this.#items === undefined ? 0 : this.#items.length - this.#head) +
       (this.#staged?.length ?? 0)
     )
   }
 
-  /** Number of waiting frames. */
+  /** The number of queued frames. */
   get frames (): number {
     return this.#frames
   }
 
-  /** A letter is being handled, or the owner delays the next one. */
+  /** Whether an item is being handled, or the owner is delaying the next one. */
   get busy (): boolean {
     return this.#busy
   }
 
-  /** Code that a letter has called runs right now. */
-  get delivers (): boolean {
-    return this.#busy && !this.#waits
+  /** Whether the caller is on the synchronous call stack of a delivery. */
+  get isInCallback (): boolean {
+    return this.#busy && !this.#suspended
   }
 
-  /** Reading has stopped, because too many frames wait. */
+  /** Whether reading is paused because too many frames are queued. */
   get full (): boolean {
     return this.#full
   }
 
-  /** The mailbox takes no more letters. */
+  /** Whether the mailbox rejects new items. */
   get closed (): boolean {
     return this.#closed !== false
   }
 
-  /** The mailbox is closed, and the waiting letters were dropped. */
+  /** Whether the mailbox is closed and has discarded all its items. */
   get dropped (): boolean {
     return this.#closed === 'dropped'
   }
 
   /**
-   * Adds a frame. Call it in the owner's async context. Never refuses: reading is paused instead,
-   * and the rest of the current read may follow.
+   * Adds a received frame. Call it in the owner's async context. A full mailbox does not reject
+   * frames: it pauses reading, although the rest of the current read may still arrive.
    */
-  post (letter: L & { readonly bytes: number }): void {
+  post (item: Item & { readonly bytes: number }): void {
     if (this.#closed) return
-    if (this.#busy) this.#enqueue(letter)
-    else this.#run(letter)
+    if (this.#busy) this.#enqueue(item)
+    else this.#run(item)
   }
 
   /**
-   * Adds a letter that is not a frame. It is handled after everything that is read in this turn of
-   * the event loop, and never within the call. Returns false when the mailbox is closed, or is full
-   * of infos and this is one.
+   * Adds an info or a system message. It is delivered after everything read in this event loop
+   * turn, never during this call. Returns false if the mailbox is closed, or if the item is an info
+   * and `maxMailboxInfos` are already queued.
    */
-  offer (letter: L): boolean {
+  offer (item: Item): boolean {
     if (this.#closed) return false
-    if (letter.isSystem !== true) {
+    if (item.isSystem !== true) {
       if (this.#infos >= this.#owner.limits.maxMailboxInfos) return false
       this.#infos++
     }
-    if (this.#staged !== undefined) this.#staged.push(letter)
+    if (this.#staged !== undefined) this.#staged.push(item)
     else {
-      this.#staged = [letter]
+      this.#staged = [item]
       this.#owner.appIo.loop.atEndOfTurn(this)
     }
     return true
@@ -137,95 +136,95 @@ export class Mailbox<L extends MailboxItem> implements TurnTask {
     const staged = this.#staged
     this.#staged = undefined
     if (staged === undefined) return
-    if (this.#letters === undefined) this.#letters = staged
-    else for (const letter of staged) this.#letters.push(letter)
+    if (this.#items === undefined) this.#items = staged
+    else for (const item of staged) this.#items.push(item)
     if (!this.#busy) this.next()
-    this.#watch()
+    this.#reportLength()
   }
 
-  /** Drops the waiting letters and takes no more. The running callback continues. */
+  /** Discards the queued items and rejects new ones. The running callback continues. */
   close (): void {
     this.retain(() => false)
     this.#closed = 'dropped'
   }
 
-  /** Takes no more letters, and keeps only some of the waiting ones. */
-  retain (isKept: (letter: L) => boolean): void {
+  /** Rejects new items, and keeps only the queued items for which `isKept` returns true. */
+  retain (isKept: (item: Item) => boolean): void {
     this.#closed = 'retained'
     this.#staged = undefined
-    const letters = this.#letters?.slice(this.#head) as L[] | undefined
-    this.#letters = undefined
+    const items = this.#items?.slice(this.#head) as Item[] | undefined
+    this.#items = undefined
     this.#head = this.#frames = this.#bytes = this.#infos = 0
-    for (const letter of letters ?? []) if (isKept(letter)) this.#add(letter)
-    this.#watch()
+    for (const item of items ?? []) if (isKept(item)) this.#add(item)
+    this.#reportLength()
   }
 
-  #enqueue (letter: L): void {
-    this.#add(letter)
+  #enqueue (item: Item): void {
+    this.#add(item)
     const { maxMailboxLength, maxMailboxBytes } = this.#owner.limits
     if (!this.#full && (this.#frames >= maxMailboxLength || this.#bytes >= maxMailboxBytes)) {
       this.#full = true
       this.#owner.holdReading(true)
     }
-    this.#watch()
+    this.#reportLength()
   }
 
-  /** Notifies the owner when many letters wait, and when none do any more. */
-  #watch (): void {
-    if (this.#letters === undefined) {
+  /** Notifies the owner when the mailbox becomes long, and when it is empty again. */
+  #reportLength (): void {
+    if (this.#items === undefined) {
       if (!this.#long) return
       this.#long = false
       this.#owner.mailboxIsLong(false)
-    } else if (!this.#long && this.#letters.length - this.#head >= LONG_MAILBOX) {
+    } else if (!this.#long && this.#items.length - this.#head >= LONG_MAILBOX) {
       this.#long = true
       this.#owner.mailboxIsLong(true)
     }
   }
 
-  #add (letter: L): void {
-    if (this.#letters === undefined) this.#letters = [letter]
-    else this.#letters.push(letter)
-    this.#count(letter, 1)
+  #add (item: Item): void {
+    if (this.#items === undefined) this.#items = [item]
+    else this.#items.push(item)
+    this.#count(item, 1)
   }
 
-  #count ({ bytes, isSystem }: L, by: 1 | -1): void {
+  #count ({ bytes, isSystem }: Item, by: 1 | -1): void {
     if (bytes !== undefined) {
       this.#frames += by
       this.#bytes += by * bytes
     } else if (isSystem !== true) this.#infos += by
   }
 
-  #run (first: L): void {
+  #run (first: Item): void {
     this.#busy = true
-    for (let letter: L | undefined = first; letter !== undefined; letter = this.#shift()) {
-      if (this.#owner.deliver(letter)) continue
-      this.#waits = true
+    for (let item: Item | undefined = first; item !== undefined; item = this.#shift()) {
+      if (this.#owner.deliver(item)) continue
+      this.#suspended = true
       return
     }
     this.#busy = false
   }
 
-  /** Delivers the next letters. The owner calls it when an unfinished letter has been handled. */
+  /** Resumes delivery after `deliver` has returned false. */
   next (): void {
-    this.#waits = false
-    const letter = this.#shift()
-    if (letter === undefined) this.#busy = false
-    else this.#owner.enter(this.#run, this, letter)
+    this.#suspended = false
+    const item = this.#shift()
+    if (item === undefined) this.#busy = false
+    else this.#owner.enter(this.#run, this, item)
   }
 
-  #shift (): L | undefined {
-    const letters = this.#letters
-    const letter = letters?.[this.#head]
-    if (letters === undefined || letter === undefined) return undefined
-    // Cleared, so that the array does not keep a handled letter.
-    letters[this.#head++] = undefined
-    this.#count(letter, -1)
-    if (this.#head === letters.length) {
-      this.#letters = undefined
+  #shift (): Item | undefined {
+    const items = this.#items
+    const item = items?.[this.#head]
+    if (items === undefined || item === undefined) return undefined
+    // Clear the slot, so that the handled item can be garbage collected.
+    items[this.#head++] = undefined
+    this.#count(item, -1)
+    if (this.#head === items.length) {
+      this.#items = undefined
       this.#head = 0
-      this.#watch()
-    } else if (this.#head >= 1024 && this.#head * 2 >= letters.length) {
-      this.#letters = letters.slice(this.#head)
+      this.#reportLength()
+    } else if (this.#head >= 1024 && this.#head * 2 >= items.length) {
+      this.#items = items.slice(this.#head)
       this.#head = 0
     }
     const { maxMailboxLength, maxMailboxBytes } = this.#owner.limits
@@ -233,6 +232,6 @@ export class Mailbox<L extends MailboxItem> implements TurnTask {
       this.#full = false
       this.#owner.holdReading(false)
     }
-    return letter
+    return item
   }
 }

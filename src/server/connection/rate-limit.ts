@@ -9,7 +9,7 @@ export class RateLimiter {
   readonly #onAllowed: () => void
   #timer: NodeJS.Timeout | undefined
 
-  /** `onAllowed`: called after a `wait`, when the buckets are no longer below zero. */
+  /** `onAllowed` is called after a `'wait'` verdict, once the buckets have refilled to zero. */
   constructor (limit: RateLimit, loop: EventLoop, onAllowed: () => void) {
     this.#buckets = new TokenBuckets(limit, performance.now())
     this.#over = limit.over
@@ -18,11 +18,11 @@ export class RateLimiter {
   }
 
   /**
-   * Counts received frames and bytes. Undefined: they are within the limit. `close`: close the
-   * connection. `wait`: pause reading until `onAllowed`; frames that were read in the same chunk
-   * are still delivered.
+   * Counts received frames and bytes, and returns undefined if they are within the limit. `'close'`
+   * means that the connection must close. `'wait'` means that reading must pause until `onAllowed`;
+   * frames from the same socket read are still delivered.
    */
-  judge (frames: number, bytes: number): 'close' | 'wait' | undefined {
+  consume (frames: number, bytes: number): 'close' | 'wait' | undefined {
     const lostMs = this.#loop.justLostMs()
     const waitMs = this.#buckets.take(frames, bytes, performance.now(), lostMs)
     if (waitMs === 0) return undefined
@@ -45,10 +45,7 @@ export class RateLimiter {
   }
 }
 
-/**
- * Two token buckets, one of messages and one of bytes. They are full at the start and refilled
- * evenly over the interval.
- */
+/** Two token buckets, for messages and for bytes. They start full and refill continuously. */
 export class TokenBuckets {
   readonly #messages: number
   readonly #bytes: number
@@ -72,18 +69,19 @@ export class TokenBuckets {
   }
 
   /**
-   * Takes tokens from both buckets, which may fall below zero. Returns the ms until neither is: 0
-   * when there were enough tokens. `now`: ms of a monotonic clock. `lostMs`: this process has just
-   * stood still for so long, so what the peer sent meanwhile comes at once, and the buckets hold
-   * the tokens of that time, too.
+   * Takes tokens from both buckets, which may go negative. Returns the milliseconds until neither
+   * is negative, so 0 if there were enough tokens. `now` comes from a monotonic clock.
+   *
+   * `lostMs` is the length of an event loop stall that has just ended. What the peer sent during it
+   * arrives in one burst, so the buckets' capacity grows by the tokens of that period.
    */
   take (messages: number, bytes: number, now: number, lostMs = 0): number {
     const intervals = (now - this.#at) / this.#intervalMs
-    const mostIntervals = 1 + lostMs / this.#intervalMs
+    const maxIntervals = 1 + lostMs / this.#intervalMs
     this.#at = now
     this.#messagesLeft =
-      refill(this.#messagesLeft, this.#messages, intervals, mostIntervals) - messages
-    this.#bytesLeft = refill(this.#bytesLeft, this.#bytes, intervals, mostIntervals) - bytes
+      refill(this.#messagesLeft, this.#messages, intervals, maxIntervals) - messages
+    this.#bytesLeft = refill(this.#bytesLeft, this.#bytes, intervals, maxIntervals) - bytes
     const debt = Math.max(
       debtOf(this.#messagesLeft, this.#messages),
       debtOf(this.#bytesLeft, this.#bytes)
@@ -92,13 +90,13 @@ export class TokenBuckets {
   }
 }
 
-/** Returns the number of intervals that refill a bucket to zero. */
+/** Returns how many intervals a negative bucket needs to refill to zero. */
 function debtOf (left: number, limit: number): number {
   return left < 0 ? -left / limit : 0
 }
 
-function refill (left: number, limit: number, intervals: number, mostIntervals: number): number {
+function refill (left: number, limit: number, intervals: number, maxIntervals: number): number {
   return limit === Infinity
     ? Infinity
-    : Math.min(limit * mostIntervals, left + limit * intervals)
+    : Math.min(limit * maxIntervals, left + limit * intervals)
 }

@@ -9,25 +9,32 @@ import type { Connection } from './connection.ts'
 const BEFORE_TERMINATE =
   '. `terminate` is called after it and cannot end it: listen to `ws.signal`'
 
+const OWN_ADDRESS = 'that of its own connection: this callback would wait for itself. ' +
+  'Replacing its own connection would deadlock; call ws.close() instead'
+
 const REPLACED = { code: closeCodes.policyViolation, reason: 'replaced' }
 
 /**
- * The end of one connection: aborts the signal, waits for the running callback and tasks, calls
- * `terminate` exactly once, and reports that the connection has ended.
+ * The closing sequence of one connection. It aborts `ws.signal`, waits for the running callback and
+ * tasks, and calls `terminate` exactly once. When `terminate` has settled and the socket is closed,
+ * it reports the connection as gone.
  *
- * `terminate` needs a state, so it is called only after `init` has returned.
+ * `terminate` needs a state, so it is only called if `init` has returned.
  */
-export class Ending {
+export class Termination {
   readonly #connection: Connection
   #abort: AbortController | undefined
   #aborted = false
+  /** Whether `terminate` has been called or skipped. */
   #terminated = false
+  /** Whether `terminate` has finished or timed out. */
   #terminateSettled = false
-  /** `terminate` has run to its end, or is never called. */
-  #isOver = false
-  /** No message was dropped because the server closes, or because its time was up. */
-  #isWhole = true
-  #waiters: Array<(isWhole: boolean) => void> | undefined
+  /** Whether `terminate` has really finished, or will never be called. */
+  #isFinished = false
+  /** False once a shutdown or a timeout has discarded messages from the client. */
+  #allMessagesHandled = true
+  /** The pending calls of `replace`. */
+  #waiters: Array<(allMessagesHandled: boolean) => void> | undefined
   #socketClosed = false
   #timer: TimeLimit | undefined
   #initTimer: ProgressTimeout | undefined
@@ -39,7 +46,7 @@ export class Ending {
   get signal (): AbortSignal {
     if (this.#abort === undefined) {
       this.#abort = new AbortController()
-      // A handler may add a listener for each wait, so many listeners are not a leak.
+      // A handler may add a listener per operation, so many listeners do not indicate a leak.
       setMaxListeners(0, this.#abort.signal)
       if (this.#aborted) this.#abort.abort()
     }
@@ -47,8 +54,8 @@ export class Ending {
   }
 
   /**
-   * Starts the time limit of `init`, which has returned a promise. Not while the connection ends:
-   * then `terminateTimeoutMs` is the limit.
+   * Starts `initTimeoutMs` for an async `init`. On a closing connection, `terminateTimeoutMs`
+   * applies instead.
    */
   awaitInit (): void {
     const connection = this.#connection
@@ -59,7 +66,7 @@ export class Ending {
       connection.report(error, 'init')
       connection.fail(error, closeCodes.internalError)
     }
-    // `init` may send more than the peer can take in that time.
+    // `init` may send more than the peer can read in that time, so progress extends the timeout.
     this.#initTimer = new ProgressTimeout(queue, loop, initTimeoutMs, Infinity, () => {
       if (queue.bytesTaken === -1) return fail()
       this.#initTimer = new ProgressTimeout(queue, loop, SLOW_PEER_MS, Infinity, fail)
@@ -68,42 +75,42 @@ export class Ending {
 
   initSettled (): void { this.#initTimer?.stop() }
 
-  /** Begins the end by `shutDownNow` when `terminateTimeoutMs` have passed, if not before. */
+  /** Gives running work `terminateTimeoutMs` to finish during a shutdown, then forces the close. */
   delay (): void {
     const { terminateTimeoutMs, closeTimeoutMs } = this.#connection.limits
     this.#timer = this.#limit(terminateTimeoutMs, () => {
       this.#connection.shutDownNow()
-      // Half the time: `docker stop` waits 10 s, the sum of both defaults, before it kills.
+      // Only half: the two defaults add up to 10 s, which is when `docker stop` kills the process.
       this.#connection.transport.closeWithin(closeTimeoutMs / 2)
-      this.#giveUpWork()
+      this.#abandonWork()
     })
   }
 
-  /** Aborts the signal, perhaps before the end. */
+  /** Aborts `ws.signal`. A shutdown may do so before the connection starts closing. */
   abort (): void {
     this.#aborted = true
     this.#abort?.abort()
   }
 
-  /** Begins the end. `works`: `terminate` is called after `workEnded`, or after its time limit. */
-  begin (works: boolean): void {
+  /** Starts the sequence. With `hasWork`, `terminate` waits for `workEnded` or for the timeout. */
+  begin (hasWork: boolean): void {
     this.#timer?.stop()
     this.#initTimer?.stop()
     this.#connection.telemetry.connectionEnds(this.#connection)
     this.abort()
-    if (!works) return this.#terminate()
+    if (!hasWork) return this.#terminate()
     const halfMs = this.#connection.limits.terminateTimeoutMs / 2
     this.#timer = this.#limit(halfMs, () => {
-      this.#timer = this.#limit(halfMs, () => this.#giveUpWork())
+      this.#timer = this.#limit(halfMs, () => this.#abandonWork())
       this.#connection.stopWaitingForPeer()
     })
   }
 
   /** Stops waiting for the running callback or task. */
-  #giveUpWork (): void {
+  #abandonWork (): void {
     if (this.#terminated) return
     this.#timer?.stop()
-    this.#isWhole = false
+    this.#allMessagesHandled = false
     this.#connection.mailbox.close()
     const { running, limits } = this.#connection
     if (running !== undefined) {
@@ -112,48 +119,49 @@ export class Ending {
       )
       this.#connection.report(error, running)
     }
-    // Without a state `terminate` cannot run. It runs when `init` returns, but is not awaited.
+    // If `init` is still running, `terminate` is called when it returns, but nothing waits for it.
     if (this.#connection.hasState) this.#terminate()
     else this.#settle()
   }
 
-  /** The server closes, and is about to drop the messages that wait. */
-  dropMessages (): void { if (this.#connection.mailbox.frames > 0) this.#isWhole = false }
+  /** Records that a shutdown is about to discard the client's queued messages. */
+  noteDroppedMessages (): void {
+    if (this.#connection.mailbox.frames > 0) this.#allMessagesHandled = false
+  }
 
-  /** Called when all work is done that ran or waited when the end began. */
+  /** Called when all work that was running or queued at `begin` has finished. */
   workEnded (): void {
-    // Too late: the timer now belongs to `terminate`.
+    // The work has outlived its timeout, and the timer now belongs to `terminate`.
     if (this.#terminated) return
     this.#timer?.stop()
     this.#terminate()
   }
 
   /**
-   * Ends the connection as if its peer had, because the peer has another one. Resolves when
-   * `terminate` has run, however long that takes: with true when all messages were handled before.
-   * Throws when the running callback calls it.
+   * Closes the connection as if its peer had, because the client has opened a new one. Resolves
+   * when `terminate` has finished, however long that takes, with true if all the client's messages
+   * were handled. Throws if called from the connection's own callback.
    */
   replace (): Promise<boolean> {
     const connection = this.#connection
-    if (connection.mailbox.delivers) {
-      const own = 'that of its own connection: this callback would wait for itself'
-      throw new FST_WEBSOCK_INVALID_ADDRESS(own)
+    if (connection.mailbox.isInCallback) {
+      throw new FST_WEBSOCK_INVALID_ADDRESS(OWN_ADDRESS)
     }
-    // What has arrived is read first, and no handler runs within the caller.
+    // Deferred, so that data that has arrived is read first and no callback runs inside the caller.
     connection.appIo.loop.atEndOfTurn({
       endTurn: () => {
         if (connection.ending) return
-        // First: nothing can be sent after `terminate`, which may be called at once.
+        // Send the close frame first: `peerEnded` may call `terminate`, which ends writing.
         connection.transport.close(REPLACED.code, REPLACED.reason)
         connection.peerEnded(closeCodes.abnormal, REPLACED.reason, REPLACED)
       }
     })
-    return this.#whenOver()
+    return this.#whenFinished()
   }
 
-  #whenOver (): Promise<boolean> {
+  #whenFinished (): Promise<boolean> {
     return new Promise((resolve) => {
-      if (this.#isOver) resolve(this.#isWhole)
+      if (this.#isFinished) resolve(this.#allMessagesHandled)
       else (this.#waiters ??= []).push(resolve)
     })
   }
@@ -170,7 +178,7 @@ export class Ending {
     this.#terminated = true
     if (!hasState) return this.#finish()
     connection.mailbox.close()
-    // Until now answers to the peer could still be sent after its FIN.
+    // After the peer's FIN, the socket stayed writable for responses to its last messages.
     if (endReason.type === 'remote') connection.transport.endWriting()
     if (handler.terminate === undefined) return this.#finish()
     const call = (): unknown => handler.terminate?.(endReason, connection.state, connection.context)
@@ -200,19 +208,19 @@ export class Ending {
   }
 
   #finish (): void {
-    this.#isOver = true
+    this.#isFinished = true
     this.#settle()
-    for (const resolve of this.#waiters ?? []) resolve(this.#isWhole)
+    for (const resolve of this.#waiters ?? []) resolve(this.#allMessagesHandled)
   }
 
-  /** Nothing waits for `terminate` any more, except `replace`. */
+  /** Stops waiting for `terminate`. Only `replace` waits beyond this point. */
   #settle (): void {
     this.#timer?.stop()
     if (this.#terminateSettled) return
     this.#terminateSettled = true
     const { route: { topics }, id } = this.#connection
-    // From now on the connection is not found any more.
-    if (!this.#isOver || !this.#isWhole) topics.remember(id, this.#whenOver())
+    // The connection is about to leave the registry, but a later `replace` needs its outcome.
+    if (!this.#isFinished || !this.#allMessagesHandled) topics.remember(id, this.#whenFinished())
     this.#endWhenDone()
   }
 
