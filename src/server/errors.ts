@@ -1,11 +1,13 @@
 import createError from '@fastify/error'
 
 /*
- * All errors of this library: code, text, HTTP status. docs/errors.md has a row for each error.
- * test/docs/reference.test.ts compares this file with that table.
+ * Every coded error of the server, with its message and HTTP status. A message states the cause and
+ * the remedy; where it ends in `%s`, the code that throws supplies them.
+ *
+ * docs/errors.md documents each error, and test/docs/reference.test.ts checks that the two agree.
  */
 
-// ── at start
+// ── At startup
 export const FST_WEBSOCK_NOT_REGISTERED = createError(
   'FST_WEBSOCK_NOT_REGISTERED',
   'Route %s has a `websocketHandler`, but fastify-websock is not loaded here yet: `await ' +
@@ -13,7 +15,7 @@ export const FST_WEBSOCK_NOT_REGISTERED = createError(
   500
 )
 export const FST_WEBSOCK_ALREADY_REGISTERED = createError('FST_WEBSOCK_ALREADY_REGISTERED',
-  'fastify-websock serves this server already: register it once', 500)
+  'fastify-websock is already registered on this server: register it once', 500)
 export const FST_WEBSOCK_FOREIGN_PLUGIN = createError(
   'FST_WEBSOCK_FOREIGN_PLUGIN',
   '@fastify/websocket is registered already: register fastify-websock before it. fastify-websock ' +
@@ -27,7 +29,7 @@ export const FST_WEBSOCK_INVALID_OPTION = createError('FST_WEBSOCK_INVALID_OPTIO
 export const FST_WEBSOCK_ROUTE_METHOD = createError('FST_WEBSOCK_ROUTE_METHOD',
   'Route %s has a `websocketHandler`, so its method must be GET (RFC 6455 §4.1)', 500)
 export const FST_WEBSOCK_ROUTE_CONFLICT = createError('FST_WEBSOCK_ROUTE_CONFLICT',
-  'Route %s has a `websocketHandler` beside `websocket` or `wsHandler`: keep one of them', 500)
+  'Route %s has a `websocketHandler` and also `websocket` or `wsHandler`: keep one of them', 500)
 export const FST_WEBSOCK_INVALID_HANDLER = createError('FST_WEBSOCK_INVALID_HANDLER',
   'Route %s: `websocketHandler%s` must be %s', 500, TypeError)
 export const FST_WEBSOCK_UNHANDLED = createError('FST_WEBSOCK_UNHANDLED',
@@ -37,7 +39,7 @@ export const FST_WEBSOCK_INVALID_SCHEMA = createError('FST_WEBSOCK_INVALID_SCHEM
 export const FST_WEBSOCK_UNDESCRIBABLE = createError('FST_WEBSOCK_UNDESCRIBABLE',
   'Route %s cannot be described in an AsyncAPI document: %s', 500)
 
-// ── before the 101
+// ── During the upgrade. The client receives these as HTTP responses.
 export const FST_WEBSOCK_UPGRADE_REQUIRED = createError('FST_WEBSOCK_UPGRADE_REQUIRED',
   'This is a WebSocket endpoint: connect with the ws: or wss: scheme', 426)
 export const FST_WEBSOCK_UNSUPPORTED_VERSION = createError('FST_WEBSOCK_UNSUPPORTED_VERSION',
@@ -56,7 +58,7 @@ export const FST_WEBSOCK_TOO_MANY_CONNECTIONS = createError('FST_WEBSOCK_TOO_MAN
   'The server has reached its limit of connections: try again later', 503)
 export const FST_WEBSOCK_TOO_MANY_CONNECTIONS_PER_KEY = createError(
   'FST_WEBSOCK_TOO_MANY_CONNECTIONS_PER_KEY',
-  'Too many connections from one client',
+  'Too many connections from one client: close one before opening another',
   429
 )
 export const FST_WEBSOCK_INVALID_KEY = createError('FST_WEBSOCK_INVALID_KEY',
@@ -64,7 +66,7 @@ export const FST_WEBSOCK_INVALID_KEY = createError('FST_WEBSOCK_INVALID_KEY',
 export const FST_WEBSOCK_UPGRADE_TIMEOUT = createError('FST_WEBSOCK_UPGRADE_TIMEOUT',
   'The upgrade was not answered within %s ms', 503)
 
-// ── after the 101
+// ── On an open connection
 export const FST_WEBSOCK_INVALID_RESULT = createError('FST_WEBSOCK_INVALID_RESULT',
   'A callback must return nothing, ws.ok(), ws.push() or ws.stop(), got %s', 500, TypeError)
 export const FST_WEBSOCK_NO_SUCH_METHOD = createError('FST_WEBSOCK_NO_SUCH_METHOD',
@@ -84,14 +86,15 @@ export const FST_WEBSOCK_MAILBOX_FULL = createError(
   503
 )
 export const FST_WEBSOCK_SLOW_PEER = createError('FST_WEBSOCK_SLOW_PEER',
-  'The client reads too slowly: %s bytes wait to be sent', 503)
+  'The client reads too slowly: %s bytes wait to be sent. Send less, await ws.drained(), raise ' +
+  '`maxBufferedBytes`, or change `slowPeer`', 503)
 export const FST_WEBSOCK_RATE_LIMITED = createError('FST_WEBSOCK_RATE_LIMITED',
-  'The client sends more than `rateLimit` allows', 429)
+  'The client sends more than `rateLimit` allows: throttle the client, or raise the limit', 429)
 export const FST_WEBSOCK_INVALID_DELAY = createError('FST_WEBSOCK_INVALID_DELAY',
   'The delay of a timer must be a number of milliseconds ' +
   'from %s to 2147483647, got %s', 500, RangeError)
 export const FST_WEBSOCK_INVALID_TIME = createError('FST_WEBSOCK_INVALID_TIME',
-  'The time of ws.closeAt must be a Date or milliseconds since 1970, got %s', 500, TypeError)
+  'The time of ws.closeAt must be a Date or a Unix time in milliseconds, got %s', 500, TypeError)
 export const FST_WEBSOCK_INVALID_ADDRESS = createError('FST_WEBSOCK_INVALID_ADDRESS',
   'An address must be a string from `ref.address`, got %s', 500, TypeError)
 export const FST_WEBSOCK_INVALID_TOPIC = createError('FST_WEBSOCK_INVALID_TOPIC',
@@ -101,27 +104,27 @@ export const FST_WEBSOCK_KEPT_TOPIC = createError('FST_WEBSOCK_KEPT_TOPIC',
 export const FST_WEBSOCK_UNTRACKABLE = createError('FST_WEBSOCK_UNTRACKABLE',
   'Cannot be tracked: %s', 500, TypeError)
 export const FST_WEBSOCK_LIMIT_REACHED = createError('FST_WEBSOCK_LIMIT_REACHED',
-  'One connection can have at most %s %s at a time: end some of them, or raise `%s`', 500)
+  'One connection can have at most %s %s at a time: release some, or raise `%s`', 500)
 export const FST_WEBSOCK_NO_ANSWER = createError('FST_WEBSOCK_NO_ANSWER',
   'The client did not answer: %s', 504)
 export const FST_WEBSOCK_CALLBACK_TIMEOUT = createError('FST_WEBSOCK_CALLBACK_TIMEOUT',
   '`%s` did not end within %s ms%s', 500)
 
-// ── engines
+// ── Engines
 export const FST_WEBSOCK_INVALID_CLIENT = createError('FST_WEBSOCK_INVALID_CLIENT',
   '%s takes %s, got %s', 500, TypeError)
 export const FST_WEBSOCK_ENGINE_DOWN = createError('FST_WEBSOCK_ENGINE_DOWN',
   'The engine `%s` %s: nothing reaches other nodes until it is up again', 503)
 export const FST_WEBSOCK_ENGINE_IN_USE = createError('FST_WEBSOCK_ENGINE_IN_USE',
-  'The engine `%s` belongs to another app already: create one engine for each app', 500)
+  'The engine `%s` is already used by another app: create one engine for each app', 500)
 
-// ── metrics
+// ── Metrics
 export const FST_WEBSOCK_METRIC_EXISTS = createError('FST_WEBSOCK_METRIC_EXISTS',
-  'The registry has a metric `%s` already: give each app a registry of its own, ' +
-  'or another `prefix`', 500)
+  'The registry already has a metric `%s`: give each app its own registry, ' +
+  'or a different `prefix`', 500)
 export const FST_WEBSOCK_INVALID_REGISTRY = createError('FST_WEBSOCK_INVALID_REGISTRY',
   '`registry` must be a Registry of prom-client, got %s', 500, TypeError)
 
-// ── tests of an application
+// ── fastify-websock/testing
 export const FST_WEBSOCK_UNEXPECTED = createError('FST_WEBSOCK_UNEXPECTED',
   'Unexpected: %s', 500)
