@@ -201,7 +201,7 @@ void t.test('entries of other nodes are bounded, and requested when there is roo
   const asked: unknown[] = []
   const presence = createPresence({
     sendToNodes: (message) => { if (message.type === 'ask') asked.push(message.of) },
-    presenceIncomplete: () => { incomplete++ }
+    onPresenceTruncated: () => { incomplete++ }
   })
   const meta = 'x'.repeat(8_000)
   const topics = Array.from({ length: 100 }, (_, i) => `t${i}`)
