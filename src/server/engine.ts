@@ -5,60 +5,67 @@ export interface EngineListener {
    * engine's own publications.
    */
   receive (topic: string, payload: Uint8Array): void
-  /** The broker is connected: the engine can subscribe and publish from now on. */
+  /** Reports that the broker is connected: the engine can subscribe and publish from now on. */
   up (): void
   /**
-   * The broker is disconnected, cannot be reached, or does not answer. Publications are lost until
-   * the next `up`. `reason` is for the log. `silentMs`: the time since the last proof that
-   * publications arrive, 0 by default.
+   * Reports that the broker is disconnected, unreachable or unresponsive. Publications are lost
+   * until the next `up`.
+   *
+   * @param reason The error to log.
+   * @param silentMs The time since the last proof that publications arrive. Default 0.
    */
   down (reason?: unknown, silentMs?: number): void
   /**
-   * The broker has ended the subscription of one topic, but is still connected. The library
-   * subscribes to the topic again.
+   * Reports that the broker has ended the subscription of one topic but is still connected. The
+   * library subscribes to the topic again. The other parameters are those of `down`.
    */
   dropped (topic: string, reason?: unknown, silentMs?: number): void
   /**
-   * Called before `up` when the engine was connected to a wrong server until `down`, such as a
-   * master that had been replaced. `ms`: since when. Publications of that time are lost, although
-   * `publish` has resolved.
+   * Reports, before `up`, that the engine was connected to the wrong server until `down`, such as a
+   * master that had been replaced. Publications of that period are lost, although `publish` has
+   * resolved.
+   *
+   * @param ms How long ago the period began.
    */
   misled? (ms: number): void
   /**
-   * Reports a problem that does not change the state: why the broker is still away, or a permission
-   * that is missing. It is logged, each text once in an outage, as a warning unless `level` says
-   * `error`.
+   * Reports a problem that does not change the connection state, such as a missing permission or
+   * the reason why the broker is still unavailable. Each distinct message is logged once per
+   * outage, as a warning unless `level` is `'error'`.
    */
   warn? (reason: unknown, level?: 'error'): void
 }
 
 /**
- * Carries bytes between the nodes of a cluster, through a broker. One engine belongs to one app.
+ * A pub/sub adapter: carries bytes between the nodes of a cluster through a broker. An engine
+ * belongs to one app.
  *
- * docs/engines.md says what an engine must do. The suite `engineConformance` of
- * `fastify-websock/testing/engines` checks it.
+ * docs/engines.md lists the requirements, and the suite `engineConformance` of
+ * `fastify-websock/testing/engines` checks them.
  */
 export interface Engine {
-  /** The name for the log, such as `redis`. */
+  /** The name in log entries and stats, such as `redis`. */
   readonly name: string
   /** The maximum size of one publication in bytes. */
   readonly maxPayloadBytes: number
   /**
-   * Keeps the messages of kept topics. Without it these topics deliver live messages only. Anything
-   * else, such as a logger of the engine's own, is ignored.
+   * Stores the message history of kept topics. Without it, kept topics deliver live messages only.
+   *
+   * Compatibility (0.2.0): an object without `append` is accepted and ignored. Otherwise an engine
+   * that has its logger in a field named `log` would no longer compile.
    */
   readonly log?: EngineLog | (object & { readonly append?: never })
-  /** An object with fields for the log line at each `up`, such as an address. */
+  /** Fields that are added to the log entry of each `up`, such as the broker's address. */
   readonly details?: unknown
   /**
-   * Begins to connect. Called once, before all other methods. Must not wait for the broker:
+   * Starts connecting. Called once, before all other methods. Must not wait for the broker:
    * `listener.up()` reports the connection. Must reject when it is called a second time.
    */
   start (listener: EngineListener): Promise<void>
   /**
    * Subscribes to a topic. Must resolve when the broker has confirmed the subscription, and reject
-   * when it is refused. Called only while the broker is connected, and again for each topic after
-   * each `up`. Must be idempotent.
+   * when the broker rejects it. Called only while the broker is connected, and again for each topic
+   * after each `up`. Must be idempotent.
    */
   subscribe (topic: string): Promise<void>
   /**
@@ -72,96 +79,149 @@ export interface Engine {
    */
   publish (topic: string, payload: Uint8Array): Promise<void>
   /**
-   * Called once, after all other methods. Closes everything that `start` opened, but nothing that
-   * belongs to the user.
+   * Closes everything that `start` opened, but nothing that belongs to the user. Called once, after
+   * all other methods.
    */
   stop (): Promise<void>
 }
 
-/** How much of a topic a log keeps. */
+/** The limits of a topic's history: the `messages` and `ms` of its `keep`. */
 export interface Retention {
-  /** The number of messages. */
+  /** The maximum number of messages. */
   readonly messages: number
-  /** The time that a message is kept, in ms. */
+  /** The maximum age of a message in milliseconds. */
   readonly ms: number
 }
 
-/** A message in the log of a topic. */
+/** A stored message. */
 export interface LogEntry {
   /**
-   * 1 to 57 letters, digits, `-` and `_`. The log never gives an id of a topic twice, also not
-   * after a restart, a failover or a loss of data.
+   * 1 to 57 letters, digits, `-` and `_`. An id is never reused within a topic, not even after a
+   * restart, a failover or a loss of data.
    */
   readonly id: string
-  /** The id of the entry before it, also when that entry is no longer kept. */
+  /** The id of the preceding entry, even if that entry has expired. */
   readonly previous: string
+  /** The bytes that were appended. */
   readonly payload: Uint8Array
+  /**
+   * The milliseconds between the append and this read, by the broker's clock.
+   *
+   * Optional. With it, the library caches the entry until it is `keep.ms` old, and never replays an
+   * older one. Without it, the library caches the entry for 100 ms only.
+   */
+  readonly ageMs?: number | undefined
 }
 
-/** A message that is added once, however often it is given to the log. */
+/** A message that is stored once, however often it is passed to `appendOnce`. */
 export interface NumberedMessage {
-  /** Higher than that of each earlier message of its sender on this topic. */
+  /** The sequence number: higher than that of every earlier message of its sender on this topic. */
   readonly number: number
-  /** 22 letters, digits, `-` and `_`. Messages of all senders with the same mark are one. */
+  /**
+   * The idempotency key, a hash of the broadcast's `id`: 22 letters, digits, `-` and `_`. Messages
+   * with the same mark are duplicates, whoever sends them.
+   */
   readonly mark?: string | undefined
+  /** The bytes to store. */
   readonly payload: Uint8Array
 }
 
-/** What became of a message. */
+/** The result of `appendOnce` for one message. */
 export interface AddedMessage {
-  /** The id of its entry. Empty when the log knows only that the message is there. */
+  /** The id of its entry. Empty for a duplicate whose id the log no longer knows. */
   readonly id: string
-  /** False when it was there. */
+  /** False for a duplicate, which was not stored again. */
   readonly isNew: boolean
 }
 
+/** The result of `read`. */
 export interface LogPage {
-  /** The id of the newest entry. The log of a topic without one has an id that it begins with. */
+  /**
+   * The id of the topic's newest entry, even if that entry has expired. An empty log has an initial
+   * id, which becomes the `previous` of its first entry.
+   */
   readonly newest: string
   /** Consecutive entries, oldest first. */
   readonly entries: readonly LogEntry[]
 }
 
 /**
- * The log of an engine: keeps the newest messages of kept topics, in one order for all nodes. The
- * topics are those of `subscribe`.
+ * The message history of an engine: stores the newest messages of each kept topic, in one order for
+ * all nodes. Topic names are those of `Engine.subscribe`.
  *
- * Each entry names the entry before it. So a reader that has one entry knows whether another one is
- * the next, whatever the broker has lost. All methods are called only while the broker is
- * connected, and reject when their result is not known.
+ * The entries of a topic form a chain, because each has the id of its predecessor. A reader that
+ * has one entry can therefore tell whether another is the next, whatever the broker has lost. A log
+ * *continues* an id if it has every entry after it.
+ *
+ * `lost`, `relink` and `clear` *reset* the log: it starts a new chain with a new initial id, and
+ * continues no earlier id. A reset publishes `0-0 <newest id> ` to the topic's subscribers, which
+ * makes every node read the log and notify its clients.
+ *
+ * All methods are called only while the broker is connected, and reject when their outcome is
+ * unknown.
  */
 export interface EngineLog {
   /**
-   * Adds a message, and publishes it to the subscribers of the topic, those of this engine too:
-   * `<previous> <id> <payload>`, with one space each. Resolves with the id. A call that rejects
-   * may have added the message.
+   * Stores a message and publishes it to the topic's subscribers, including this engine, as
+   * `<previous> <id> <payload>` with single spaces. Resolves with the id. A call that rejects may
+   * have stored the message.
    */
   append (topic: string, payload: Uint8Array, retention: Retention): Promise<string>
   /**
-   * Adds messages in this order, as `append` does, but none that is there: its sender has added one
-   * with this number or a higher one, or its mark is known. All or none are added.
+   * Appends messages atomically and in order, skipping duplicates. A message is a duplicate if its
+   * sender has already appended this number or a higher one, or if its mark is known.
    *
-   * The newest number of a sender, and the newest `messages` marks, at least 1 000, are known for
-   * `ms`, at least 2 minutes, also when the log begins anew.
+   * A sender's highest number and the newest `retention.messages` marks (at least 1,000) are
+   * remembered for `retention.ms` (at least two minutes). In addition, every mark should be
+   * remembered for two minutes, up to a limit that the engine documents. Both survive a reset.
    *
-   * Optional: without it a message that may have been added is not repeated, and an id of
-   * `broadcast` is known to one process only.
+   * Optional. Without it, the library does not retry a message that may have been stored, and
+   * deduplicates the `id` of `broadcast` within each process only.
    */
   appendOnce? (
     topic: string, sender: string, messages: readonly NumberedMessage[], retention: Retention
   ): Promise<readonly AddedMessage[]>
   /**
-   * Reads at most `limit` entries: those that follow the id `after`, or without it the newest ones.
-   * Behind an id it may return fewer than there are, so that large messages are read in parts. When
-   * the log does not know `after`, the first entry has another `previous`, or `newest` is
-   * another id. `after` may come from a client; it has the form of an id.
+   * Reads at most `limit` entries: those after the id `after`, or without it the newest ones.
+   *
+   * With `after` it may return fewer entries than exist, so that large messages are read in pages.
+   * If the log does not continue `after`, the first entry has a different `previous`, or there are
+   * no entries and `newest` is a different id. `after` has the form of an id, but may come from a
+   * client.
+   *
+   * `retention` is passed for replays. If it is smaller than that of the last append, the log
+   * should apply it first, as an append would, so that a reduction reaches quiet topics too. A
+   * larger one changes nothing.
    */
-  read (topic: string, after: string | undefined, limit: number): Promise<LogPage>
+  read (
+    topic: string, after: string | undefined, limit: number, retention?: Retention
+  ): Promise<LogPage>
   /**
-   * Called with an id that this log gave, and that `read` no longer continues. When the entries and
-   * the newest id that are there pass it over, the broker has lost messages that some clients have.
-   * The log must then begin anew, without entries and with a new id, so that each client is told.
-   * Otherwise, when the entry has only expired, it must do nothing.
+   * Checks for data loss. Called with an id that this log has issued and no longer continues.
+   *
+   * If the chain skips that id, the broker has lost messages that some clients have received. The
+   * log must then reset and delete its entries. If the entry has only expired, or was issued before
+   * the last reset, it must do nothing.
    */
   lost (topic: string, id: string): Promise<void>
+  /**
+   * Like `lost`, but the reset deletes no message. The library calls it instead of `lost`.
+   *
+   * Atomically, every entry gets a new id in the new chain, and keeps its place, payload and age.
+   * Entries are not published again. Every node that notices the loss calls this, with the same id
+   * or another, so it must do nothing for any id that was issued before the last reset. A duplicate
+   * in `appendOnce` may still be reported with its former id.
+   *
+   * Optional. Without it, a reset also deletes messages that other nodes have appended since the
+   * loss, although they were acknowledged.
+   */
+  relink? (topic: string, id: string): Promise<void>
+  /**
+   * Deletes all entries of a topic and resets its log, even if it is empty. Resolves when the
+   * broker has confirmed the deletion. Marks and sender numbers survive, so that a retry cannot
+   * restore a deleted message.
+   *
+   * Optional. Without it, `app.websock.clearHistory` rejects.
+   */
+  clear? (topic: string): Promise<void>
 }

@@ -8,6 +8,8 @@ void t.test('a memory network conforms', (t) => {
   runConformance(t, {
     hasLog: true,
     addsOnce: true,
+    hasClear: true,
+    hasAges: true,
     createEngine: () => network.createEngine(),
     restartBroker: async () => {
       network.goDown()

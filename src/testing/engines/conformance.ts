@@ -2,6 +2,8 @@ import { brokerCases } from './broker-cases.ts'
 import type { EngineCase, EngineHarness } from './case.ts'
 import { deliveryCases } from './delivery-cases.ts'
 import { logCases } from './log-cases.ts'
+import { logResetCases } from './log-reset-cases.ts'
+import { logRetentionCases } from './log-retention-cases.ts'
 import { nodeCases } from './node-cases.ts'
 import { pauseCases } from './pause-cases.ts'
 import { stopCases } from './stop-cases.ts'
@@ -19,7 +21,9 @@ export const engineConformance: readonly EngineCase[] = [
   ...pauseCases,
   ...stopCases,
   ...nodeCases,
-  ...logCases
+  ...logCases,
+  ...logRetentionCases,
+  ...logResetCases
 ]
 
 /** Returns why a case cannot run on this harness, or false when it can. */
