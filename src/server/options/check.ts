@@ -1,19 +1,19 @@
 import { inspect } from 'node:util'
 import { FST_WEBSOCK_INVALID_OPTION, FST_WEBSOCK_UNKNOWN_OPTION } from '../errors.ts'
 
-/** A rule that a value is checked with. */
+/** A validation rule for an option's value. */
 export interface Rule {
-  /** Completes "must be …". */
+  /** Describes valid values. It completes the error message "Option `name` must be …". */
   readonly words: string
   readonly fits: (value: unknown) => boolean
 }
 
-/** The rule of each option of `O`, and its default. Without a default the option is undefined. */
+/** The rule and the default of each option of `O`. An option without a default stays undefined. */
 export type OptionTable<O> = {
-  readonly [K in keyof O]-?: readonly [rule: Rule, byDefault?: O[K]]
+  readonly [K in keyof O]-?: readonly [rule: Rule, defaultValue?: O[K]]
 }
 
-/** The options of a table, with defaults. */
+/** The options `O` after the table's defaults have been applied. */
 export type Resolved<O, Table> = {
   readonly [K in keyof O]-?: K extends keyof Table
     ? Table[K] extends readonly [Rule, unknown] ? NonNullable<O[K]> : O[K] | undefined
@@ -21,7 +21,7 @@ export type Resolved<O, Table> = {
 }
 
 /**
- * Checks options and adds their defaults. An option that is undefined has its default.
+ * Checks options and adds their defaults. An option set to undefined gets its default.
  *
  * `where` completes "Option `name` …". Throws FST_WEBSOCK_UNKNOWN_OPTION or
  * FST_WEBSOCK_INVALID_OPTION.
@@ -57,14 +57,14 @@ export function withDefaults<O extends object, const Table extends OptionTable<O
   given: O, table: Table
 ): Resolved<O, Table> {
   const defaults = Object.entries<readonly [Rule, unknown?]>(table)
-    .map(([name, [, byDefault]]) => [name, byDefault])
+    .map(([name, [, defaultValue]]) => [name, defaultValue])
   return { ...Object.fromEntries(defaults), ...withoutUndefined(given) } as Resolved<O, Table>
 }
 
-// The options of `register` that Fastify itself reads.
+// Fastify itself reads these options of `register`.
 const FASTIFY_OPTIONS = new Set(['prefix', 'logLevel', 'logSerializers'])
 
-/** The options of a Fastify plugin without those that Fastify itself reads. */
+/** Removes the options that are meant for Fastify from a plugin's options. */
 export function ownOptions<O extends object> (given: O, table: OptionTable<O>): O {
   return Object.fromEntries(Object.entries(given).filter(
     ([name]) => Object.hasOwn(table, name) || !FASTIFY_OPTIONS.has(name)
@@ -75,11 +75,12 @@ export function withoutUndefined<O extends object> (given: O): O {
   return Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined)) as O
 }
 
+/** Formats a value for an error message, on one short line. */
 export function show (value: unknown): string {
   return inspect(value, { depth: 1, breakLength: Infinity }).slice(0, 80)
 }
 
-// ── rules
+// Rules shared by several option tables.
 
 export const BOOLEAN: Rule = { words: 'a boolean', fits: (value) => typeof value === 'boolean' }
 export const FUNCTION: Rule = { words: 'a function', fits: isFunction }
@@ -98,7 +99,7 @@ export function text (maxLength: number): Rule {
   }
 }
 
-/** `"a", "b" or "c"`. */
+/** Accepts one of the given strings. */
 export function oneOf (...values: readonly string[]): Rule {
   const quoted = values.map((value) => `"${value}"`)
   return {
@@ -107,12 +108,12 @@ export function oneOf (...values: readonly string[]): Rule {
   }
 }
 
-/** An object with options of a table. */
+/** Accepts an object whose fields are valid options of the table. */
 export function optionsOf (table: Readonly<Record<string, readonly [Rule, unknown?]>>): Rule {
   const parts = Object.entries(table).map(([name, [{ words }]]) => `${name}: ${words}`)
   return {
     words: `{ ${parts.join(', ')} }`,
-    // Without copies: programs create a kept topic for each message.
+    // Avoids copying the object: this checks `keep`, and apps often call `topic()` per message.
     fits: (value) => isRecord(value) && Object.keys(value).every((name) =>
       value[name] === undefined ||
       (Object.hasOwn(table, name) && table[name]?.[0].fits(value[name]) === true))

@@ -6,11 +6,11 @@ const NAME = '@fastify/websocket'
 const kMeta = Symbol.for('plugin-meta')
 
 /**
- * Throws FST_WEBSOCK_FOREIGN_PLUGIN when the application has registered @fastify/websocket more
- * than `own` times, in any context. Each registration would take every upgrade of the server, and
- * the wrong one might answer first.
+ * Throws FST_WEBSOCK_FOREIGN_PLUGIN if @fastify/websocket is registered, in any context, more often
+ * than the `own` times that this plugin registered it. Every registration handles all upgrades of
+ * the server, so the wrong one might respond first.
  */
-export function refuseConflict (instance: FastifyInstance, own: 0 | 1): void {
+export function assertNoConflict (instance: FastifyInstance, own: 0 | 1): void {
   // `printPlugins` is the only public view of contexts that are not parents of this one.
   const lines = instance
     .printPlugins()
@@ -20,10 +20,10 @@ export function refuseConflict (instance: FastifyInstance, own: 0 | 1): void {
 }
 
 /**
- * From now on `register` of this context and its children refuses @fastify/websocket. Otherwise
- * that plugin would throw an error that nothing catches, and the process would end.
+ * Makes `register` reject @fastify/websocket in this context and its children. Otherwise that
+ * plugin would throw an uncatchable error and crash the process.
  */
-export function refuseInRegister (instance: FastifyInstance): void {
+export function rejectLaterRegistration (instance: FastifyInstance): void {
   wrapMethod(instance, 'register', (_context, [plugin]) => {
     if (nameOf(plugin) === NAME) throw new FST_WEBSOCK_FOREIGN_PLUGIN()
   })

@@ -12,24 +12,26 @@ import { retryLater, type Refusal } from '../upgrade/handshake.ts'
 import { Obstacles } from './obstacles.ts'
 
 /**
- * The connections of the app. A connection stays from its 101 until its `terminate` has settled and
- * its socket is closed. It counts towards `maxConnections` and `maxConnectionsPerKey` until its
- * socket is closed.
+ * Tracks the app's connections and decides whether to admit new ones.
+ *
+ * A connection is registered from its 101 response until its `terminate` has settled and its socket
+ * has closed. It counts towards `maxConnections` and `maxConnectionsPerKey` only until its socket
+ * has closed.
  */
 export class ConnectionRegistry {
   readonly #options: ResolvedOptions
   /**
-   * By id. The values are entries that are emptied on removal: a Map that grows or shrinks leaves
-   * its old table to the garbage collector, and a table in V8's old generation keeps its values
-   * until a full collection.
+   * Connections by id, each in a wrapper that is emptied on removal. When a Map is resized, its old
+   * table stays in V8's old generation until a full garbage collection, and would otherwise keep
+   * closed connections alive.
    */
   readonly #connections = new Map<string, { connection: Connection | undefined }>()
-  #open = 0
-  readonly #keys = new Map<string, number>()
+  #openSockets = 0
+  readonly #countByKey = new Map<string, number>()
   readonly #obstacles = new Obstacles(() => this.values())
   #draining = false
   #empty: Promise<void> | undefined
-  #emptied: (() => void) | undefined
+  #resolveEmpty: (() => void) | undefined
 
   constructor (options: ResolvedOptions) {
     this.#options = options
@@ -44,13 +46,13 @@ export class ConnectionRegistry {
   }
 
   /**
-   * The error that refuses this request now, or undefined. Pings the connections that are in the
-   * way.
+   * Returns the error to reject this request with, or undefined to admit it. When a limit is
+   * reached, it also probes the connections that occupy it, because some may be dead.
    */
-  refusal (request: FastifyRequest): Refusal | undefined {
+  checkAdmission (request: FastifyRequest): Refusal | undefined {
     const { maxConnections, maxConnectionsPerKey } = this.#options
     if (this.#draining) return retryLater(new FST_WEBSOCK_DRAINING())
-    if (maxConnections !== undefined && this.#open >= maxConnections) {
+    if (maxConnections !== undefined && this.#openSockets >= maxConnections) {
       this.#obstacles.refused(undefined)
       return retryLater(new FST_WEBSOCK_TOO_MANY_CONNECTIONS())
     }
@@ -58,15 +60,14 @@ export class ConnectionRegistry {
     const max =
       typeof maxConnectionsPerKey === 'number' ? maxConnectionsPerKey : maxConnectionsPerKey.max
     const key = this.keyOf(request) ?? ''
-    if ((this.#keys.get(key) ?? 0) < max) return undefined
+    if ((this.#countByKey.get(key) ?? 0) < max) return undefined
     this.#obstacles.refused(key)
     return new FST_WEBSOCK_TOO_MANY_CONNECTIONS_PER_KEY()
   }
 
   /**
-   * The key of a connection of this request, or undefined without `maxConnectionsPerKey`. Must be
-   * called before the 101, because it throws FST_WEBSOCK_INVALID_KEY and the errors of the option's
-   * function.
+   * Returns the request's `maxConnectionsPerKey` key, or undefined without that option. Call it
+   * before the 101: it throws FST_WEBSOCK_INVALID_KEY, or whatever the user's key function throws.
    */
   keyOf (request: FastifyRequest): string | undefined {
     const { maxConnectionsPerKey } = this.#options
@@ -83,32 +84,32 @@ export class ConnectionRegistry {
   add (connection: Connection): void {
     const { id, key } = connection.options
     this.#connections.set(id, { connection })
-    this.#open++
-    if (key !== undefined) this.#keys.set(key, (this.#keys.get(key) ?? 0) + 1)
+    this.#openSockets++
+    if (key !== undefined) this.#countByKey.set(key, (this.#countByKey.get(key) ?? 0) + 1)
   }
 
-  /** Removes the connection from the limits. Must be called once for each connection. */
+  /** Frees the connection's slot in the limits. Must be called exactly once per connection. */
   socketClosed ({ key }: ConnectionOptions): void {
-    this.#open--
+    this.#openSockets--
     if (key === undefined) return
-    const left = (this.#keys.get(key) ?? 1) - 1
-    if (left === 0) this.#keys.delete(key)
-    else this.#keys.set(key, left)
+    const left = (this.#countByKey.get(key) ?? 1) - 1
+    if (left === 0) this.#countByKey.delete(key)
+    else this.#countByKey.set(key, left)
   }
 
-  /** Removes the connection. Must be called once for each connection. */
+  /** Unregisters the connection. Must be called exactly once per connection. */
   delete ({ id }: ConnectionOptions): void {
     const entry = this.#connections.get(id)
     if (entry !== undefined) entry.connection = undefined
     this.#connections.delete(id)
-    if (this.#connections.size === 0) this.#emptied?.()
+    if (this.#connections.size === 0) this.#resolveEmpty?.()
   }
 
-  /** From now on `refusal` refuses all requests. Resolves when there are no connections. */
+  /** Stops admitting connections, and resolves when the last one has been unregistered. */
   async drain (): Promise<void> {
     this.#draining = true
     if (this.#connections.size === 0) return
-    this.#empty ??= new Promise<void>((resolve) => { this.#emptied = resolve })
+    this.#empty ??= new Promise<void>((resolve) => { this.#resolveEmpty = resolve })
     await this.#empty
   }
 }

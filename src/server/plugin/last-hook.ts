@@ -1,12 +1,12 @@
 import type { RouteOptions } from 'fastify'
 
 /**
- * Adds a hook that runs after all other hooks of the route, also after hooks that other plugins add
+ * Adds a hook that runs after all other hooks of the route, including those that other plugins add
  * later in onRoute. The property is an accessor, because Fastify reads the list only when all
  * plugins are loaded, and has no hook that runs after the last onRoute hook.
  *
- * A plugin may replace each hook of the list with a wrapper (@fastify/otel does). The wrapper then
- * only lets the request pass, and a new hook is added at the end of the list.
+ * A plugin may replace each hook of the list with a wrapper (@fastify/otel does). The wrapped copy
+ * then becomes a no-op, and a fresh copy of the hook is appended to the list.
  */
 export function addLastHook (
   route: RouteOptions,
@@ -17,7 +17,7 @@ export function addLastHook (
   let current = (): void => {}
   const build = () => function own (this: unknown, ...args: unknown[]): void {
     if (own === current) hook.apply(this, args as never[])
-    else letPass(args)
+    else skipHook(args)
   }
   Object.defineProperty(route, name, {
     enumerable: true,
@@ -25,7 +25,7 @@ export function addLastHook (
     get: () => {
       if (!hooks.includes(current)) current = build()
       const others = hooks.filter((other) => other !== current)
-      // Always the same list, because a plugin may push to it.
+      // Always return the same array, because a plugin may push to it.
       hooks.splice(0, hooks.length, ...others, current)
       return hooks
     },
@@ -33,14 +33,14 @@ export function addLastHook (
   })
 }
 
-/** Calls the `done` of a hook. An onSend hook also gets a payload. */
-function letPass (args: readonly unknown[]): void {
+/** Calls a hook's `done` callback, passing the payload on for an onSend hook. */
+function skipHook (args: readonly unknown[]): void {
   const done = args.at(-1) as (error?: null, payload?: unknown) => void
   if (args.length === 4) done(null, args[2])
   else done()
 }
 
-/** The hooks of a route option: none, one, or a list. */
+/** Normalizes a route's hook option, which may be absent, a function or an array. */
 export function listOf<T> (hooks: T | T[] | undefined): T[] {
   return hooks === undefined ? [] : Array.isArray(hooks) ? hooks : [hooks]
 }

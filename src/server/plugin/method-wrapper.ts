@@ -4,10 +4,10 @@ type Method = (this: FastifyInstance, ...args: unknown[]) => unknown
 
 /**
  * Calls `before` ahead of each call of a method of the instance and its children. `before` may
- * throw, and may replace arguments in the list. Does nothing when there is no such method.
+ * throw, and may replace items of `args`. Does nothing if the method does not exist.
  *
- * All methods of Fastify that this library replaces are replaced here. The table in
- * ../upgrade/README.md lists them, with the reasons.
+ * Every Fastify method that this library patches goes through this function. ../upgrade/README.md
+ * lists them, with the reasons.
  */
 export function wrapMethod (
   instance: FastifyInstance,

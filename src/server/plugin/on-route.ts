@@ -12,7 +12,7 @@ import { isFastifyWebsocketRoute, MountedRoute, type PluginContext } from './rou
  * after it.
  */
 export class OnRouteHooks {
-  /** The websocket routes in the order of their declaration. */
+  /** The WebSocket routes, in declaration order. */
   readonly routes: MountedRoute[] = []
   readonly #options: ResolvedOptions
   readonly #plugin: PluginContext
@@ -35,15 +35,15 @@ export class OnRouteHooks {
     if (declared.websocketHandler !== undefined) {
       // Fastify adds a HEAD route for each GET route. A HEAD request cannot be upgraded.
       if (declared.method !== 'HEAD') this.#declare(instance, declared)
-      if (!hasOwnHandler(declared)) hideFromDocuments(declared)
+      if (!hasOwnHandler(declared)) hideFromSwagger(declared)
     }
     this.#handlers.set(declared, declared.handler)
   }
 
   /**
    * Restores the handler that @fastify/websocket has wrapped. On a plain route its wrapper would
-   * answer an upgrade with 101 and close at once, instead of the HTTP answer. Routes of
-   * @fastify/websocket (`websocket: true`, `wsHandler`) keep the wrapper.
+   * accept an upgrade and close it immediately, instead of sending the HTTP response. That plugin's
+   * own routes (`websocket: true`, `wsHandler`) keep the wrapper.
    */
   after (declared: RouteOptions): void {
     const handler = this.#handlers.get(declared)
@@ -80,7 +80,7 @@ export function warnOfAnyOrigin (instance: FastifyInstance, where: string): void
   )
 }
 
-/** Without this warning the route would accept every message. */
+/** Warns about `schema.receive` and the like, with which a route would validate nothing. */
 function warnOfMisplacedSchemas (instance: FastifyInstance, where: string, schema = {}): void {
   const misplaced = MESSAGE_SCHEMAS.filter((part) => Object.hasOwn(schema, part))
   for (const part of misplaced) {
@@ -91,9 +91,9 @@ function warnOfMisplacedSchemas (instance: FastifyInstance, where: string, schem
 }
 
 /**
- * Hides the route from @fastify/swagger, because it has no answer to a plain request. A `hide` of
- * the application is kept. `MountedRoute.hidden` has its value.
+ * Hides the route from @fastify/swagger, because it does not serve plain HTTP requests. An
+ * explicit `schema.hide` wins, and `MountedRoute.hidden` records it.
  */
-function hideFromDocuments (declared: RouteOptions): void {
+function hideFromSwagger (declared: RouteOptions): void {
   declared.schema = { hide: true, ...declared.schema } as NonNullable<RouteOptions['schema']>
 }

@@ -25,7 +25,7 @@ export function resolvePluginOptions (given: WebsockOptions): ResolvedOptions {
 }
 
 /**
- * Checks the options of one drain. Their defaults are the plugin's. Throws like
+ * Checks the options of `app.websock.drain()`, which default to the plugin's. Throws like
  * `resolvePluginOptions`.
  */
 export function resolveDrainOptions (
@@ -37,7 +37,7 @@ export function resolveDrainOptions (
 }
 
 /**
- * Checks a route's `websocketOptions`. Their defaults are the plugin's. Throws like
+ * Checks a route's `websocketOptions`, which default to the plugin's. Throws like
  * `resolvePluginOptions`.
  */
 export function resolveRouteOptions (
@@ -67,7 +67,7 @@ export function resolveRouteOptions (
       ...options, subprotocols: [...new Set([...ordered, ...names])], requireSubprotocol: true
     }
   }
-  // The route would refuse every client.
+  // The route would reject every client.
   if (options.requireSubprotocol && options.subprotocols.length === 0) {
     const name = `\`requireSubprotocol\` of ${route}`
     throw new FST_WEBSOCK_INVALID_OPTION(name, 'false when `subprotocols` is empty', 'true')

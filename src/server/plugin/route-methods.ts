@@ -21,10 +21,10 @@ export interface DeclaredRoute {
 type AnyRoute = Partial<RouteOptions> | undefined
 
 /*
- * Fastify refuses a route without a `handler` before any hook runs, so the methods that declare
- * routes are wrapped. They are wrapped as soon as an instance is created, when this module is
- * loaded by then. A route that is declared before the plugin is registered (a forgotten `await`)
- * then fails with the right error, and not with Fastify's error for a missing handler.
+ * Fastify rejects a route without a `handler` before any hook runs, so the methods that declare
+ * routes are wrapped. If this module is already loaded, that happens as soon as an instance is
+ * created. A route declared before the plugin is registered (a forgotten `await`) then fails with a
+ * helpful error instead of Fastify's "missing handler".
  */
 subscribe('fastify.initialization', (message) => {
   const { fastify } = message as { fastify: FastifyInstance }
@@ -33,9 +33,8 @@ subscribe('fastify.initialization', (message) => {
 })
 
 /**
- * Lets the instance and its children declare routes that have only a `websocketHandler`. Returns
- * the list to which each GET route that they declare is added. A second call returns the list of
- * the first call.
+ * Lets the instance and its children declare routes that have only a `websocketHandler`. Returns an
+ * array that collects every GET route they declare. A second call returns the same array.
  */
 export function wrapRouteMethods (instance: FastifyInstance): readonly DeclaredRoute[] {
   if (instance.hasDecorator(kRoutes)) return instance.getDecorator<DeclaredRoute[]>(kRoutes)
@@ -68,13 +67,14 @@ function wrap (
     if (!context.hasDecorator('websock')) throw new FST_WEBSOCK_NOT_REGISTERED(routeName)
     checkMethods(methods, routeName)
     if (route.handler === undefined && args[at + 1] === undefined) {
-      args[at] = { ...route, handler: refusePlain, [kNoHandler]: true }
+      args[at] = { ...route, handler: respondUpgradeRequired, [kNoHandler]: true }
     }
   })
 }
 
-/** The handler of a route that has none. Another plugin may wrap and call it. */
-const refusePlain: RouteHandlerMethod = (request, reply) => reply.send(upgradeRequired(request.raw))
+/** The placeholder for a route without a `handler`. Other plugins may wrap and call it. */
+const respondUpgradeRequired: RouteHandlerMethod = (request, reply) =>
+  reply.send(upgradeRequired(request.raw))
 
 export function hasOwnHandler (route: RouteOptions): boolean {
   return !(kNoHandler in route)

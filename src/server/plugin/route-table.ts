@@ -7,14 +7,14 @@ import { isWebsocketRoute } from './route.ts'
 type Version = HTTPVersion.V1
 type Config = NonNullable<Parameters<typeof findMyWay<Version>>[0]>
 type Routing = FastifyInstance['routing']
-type Looked = Pick<IncomingMessage, 'method' | 'url' | 'headers'>
+type LookupRequest = Pick<IncomingMessage, 'method' | 'url' | 'headers'>
 
 /**
  * Builds the function that tells whether an upgrade belongs to a websocket route, before any hook
- * runs. Must be called when all routes are declared. `routing`: the method of the instance, without
- * the changes of this library.
+ * runs. Must be called when all routes are declared. `routing` is the instance's original,
+ * unpatched method.
  *
- * Fastify's public API tells only whether some route matches. So this function has a second router
+ * Fastify's public API tells only whether some route matches. So this builds a second router
  * with the same GET routes and the same router options.
  */
 export function buildRouteTable (
@@ -34,35 +34,33 @@ export function buildRouteTable (
   })
   // A strategy of `addConstraintStrategy` may be asynchronous. `rewriteUrl` below cannot stop an
   // asynchronous call.
-  const strange = routes.some(({ route }) =>
+  const hasUnknownConstraints = routes.some(({ route }) =>
     Object.keys(route.constraints ?? {}).some((name) => !known.has(name))
   )
   return (request) => {
-    const url = strange ? request.url ?? '/' : rewriteUrl(routing, request)
+    const url = hasUnknownConstraints ? request.url ?? '/' : rewriteUrl(routing, request)
     return lookup({ method: 'GET', url, headers: request.headers })
   }
 }
 
-/**
- * `known`: the names of constraints that can be evaluated. Any value of another constraint matches.
- */
+/** `known` names the constraints that can be evaluated. Other constraints match any value. */
 function buildLookup (
   routes: readonly DeclaredRoute[],
   known: ReadonlySet<string>,
   options: Config
-): (request: Looked) => boolean {
-  const refuse = (): boolean => false
+): (request: LookupRequest) => boolean {
+  const noMatch = (): boolean => false
   const router = findMyWay<Version>({
     ...options,
     querystringParser: () => ({}),
-    defaultRoute: refuse,
-    onBadUrl: refuse,
-    onMaxParamLength: refuse
+    defaultRoute: noMatch,
+    onBadUrl: noMatch,
+    onMaxParamLength: noMatch
   })
   // Websocket routes come first: of two routes that differ only in unknown constraints, the router
   // keeps the first.
   for (const isWebsocket of [true, false]) {
-    const answer = (() => isWebsocket) as unknown as Handler<Version>
+    const handler = (() => isWebsocket) as unknown as Handler<Version>
     for (const { url, route } of routes) {
       if (isWebsocketRoute(route) !== isWebsocket) continue
       const constraints = Object.fromEntries(
@@ -70,18 +68,18 @@ function buildLookup (
       )
       for (const path of [url, route.url]) {
         if (router.findRoute('GET', path, constraints) === null) {
-          router.on('GET', path, { constraints }, answer)
+          router.on('GET', path, { constraints }, handler)
         }
       }
     }
   }
-  // `lookup` returns the result of the handler. It never writes an answer, so it needs no response.
+  // `lookup` returns the result of the handler. It writes nothing, so it needs no response.
   return (request) =>
     router.lookup(request as IncomingMessage, undefined as never) as unknown as boolean
 }
 
 /**
- * Returns the URL that Fastify looks a route up by. The result of Fastify's `rewriteUrl` option is
+ * Returns the URL that Fastify uses for routing. The result of Fastify's `rewriteUrl` option is
  * not public, but `routing` calls the option first. So `routing` gets a view of the request that
  * throws at the lookup, before a route is found.
  */
