@@ -26,6 +26,12 @@ export const FIRST_BYTES = {
 /** The longest header of a server's frame: two bytes, and eight of extended length. */
 export const MAX_HEADER_BYTES = 10
 
+/** Returns the length of the header of an unmasked frame with a payload of this length. */
+export function headerLength (payloadLength: number): number {
+  if (payloadLength < 126) return 2
+  return payloadLength < 65536 ? 4 : MAX_HEADER_BYTES
+}
+
 /** Writes the header of an unmasked frame (RFC 6455 §5.2). Returns the position of the payload. */
 export function writeHeader (bytes: Buffer, at: number, firstByte: number, length: number): number {
   bytes[at] = firstByte

@@ -1,8 +1,10 @@
+import type { EventLoop, TickTask } from '../event-loop.ts'
+
 /**
  * One frame or more: the same bytes for all receivers. They are joined once for all connections
  * that receive the same frames in one tick.
  */
-export class PreparedBatch {
+export class PreparedBatch implements TickTask {
   /** Bytes of all frames. */
   readonly length: number
   /** Number of frames. */
@@ -25,11 +27,20 @@ export class PreparedBatch {
    * Returns this batch with one more frame. Consecutive calls with the same frame return the same
    * object.
    */
-  and (frame: PreparedBatch): PreparedBatch {
+  and (frame: PreparedBatch, loop: EventLoop): PreparedBatch {
+    if (this.#next === undefined && this.#before === undefined) loop.atEndOfTick(this)
     if (this.#next === undefined || this.#next.#last !== frame.#last) {
       this.#next = new PreparedBatch(frame.#last, this)
     }
     return this.#next
+  }
+
+  /**
+   * Drops the cached batches that start with this frame. A slow client may retain the frame for a
+   * long time, and must not retain the frames that other clients received after it.
+   */
+  endTick (): void {
+    this.#next = undefined
   }
 
   get bytes (): Buffer {

@@ -1,5 +1,5 @@
 import { deflateMessage, type Deflate } from '../protocol/deflate.ts'
-import { FIRST_BYTES, MAX_HEADER_BYTES, RSV1, writeHeader } from '../protocol/frame-header.ts'
+import { FIRST_BYTES, headerLength, RSV1, writeHeader } from '../protocol/frame-header.ts'
 import type { OutgoingFrame } from '../../wire/frame.ts'
 import { PreparedBatch } from './prepared-batch.ts'
 
@@ -23,6 +23,8 @@ export class PreparedMessage {
   /** Returns the frame for one connection. `deflate`: undefined without permessage-deflate. */
   frame (deflate: Deflate | undefined): PreparedBatch {
     if (deflate === undefined || this.#payload.length < deflate.threshold) return this.#plain
+    // Control frames are never compressed (RFC 7692 §6.1).
+    if (this.#opcode === 'ping') return this.#plain
     const { windowBits } = deflate
     this.#deflated ??= new Map()
     const frame = this.#deflated.get(windowBits) ?? this.#deflate(windowBits)
@@ -41,7 +43,7 @@ export class PreparedMessage {
 /** Allocates a frame and writes its header. Returns its bytes and the position of the payload. */
 function allocateFrame (firstByte: number, length: number): [bytes: Buffer, payloadAt: number] {
   // Not from Node's pool: a slow reader would keep the whole pool.
-  const bytes = Buffer.allocUnsafeSlow(MAX_HEADER_BYTES + length)
+  const bytes = Buffer.allocUnsafeSlow(headerLength(length) + length)
   const payloadAt = writeHeader(bytes, 0, firstByte, length)
-  return [bytes.subarray(0, payloadAt + length), payloadAt]
+  return [bytes, payloadAt]
 }

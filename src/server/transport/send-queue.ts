@@ -1,10 +1,11 @@
 import { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
+import { compact, copyUnpooled } from '../bytes.ts'
 import type { TickTask } from '../event-loop.ts'
 import { deflateMessage, type Deflate } from '../protocol/deflate.ts'
 import { FIRST_BYTES, RSV1 } from '../protocol/frame-header.ts'
 import type { OutgoingFrame } from '../../wire/frame.ts'
-import type { PreparedBatch } from './prepared-batch.ts'
+import { PreparedBatch } from './prepared-batch.ts'
 import { PreparedMessage } from './prepared-message.ts'
 import { countTaken, ProgressTimeout, SLOW_PEER_MS } from './progress.ts'
 import type { SendQueueOwner } from './send-queue-owner.ts'
@@ -100,14 +101,14 @@ export class SendQueue implements BatchWriter, TickTask {
   #sendPart (frame: OutgoingFrame, drops: boolean): void {
     if (!this.#open) return
     if (drops && !this.#hasRoom()) return this.drop(1)
-    if (this.#waiting !== undefined) return this.#keep(frame)
+    if (this.#waiting !== undefined) return this.#keep(withOwnBytes(frame))
     this.#add(frame)
     if (!drops && this.#owner.limits.slowPeer !== 'wait' && this.#isOverfull()) this.#waitForPeer()
   }
 
   #waitForPeer (): void {
     const { limits: { slowPeer }, appIo: { loop } } = this.#owner
-    this.#waiting = new WaitingMessages(this.deflate)
+    this.#waiting = new WaitingMessages()
     if (slowPeer !== 'close') return
     this.#patience = new ProgressTimeout(this, loop, SLOW_PEER_MS, Infinity, () => {
       this.#endWaiting()
@@ -132,7 +133,7 @@ export class SendQueue implements BatchWriter, TickTask {
   #sendNow (frame: OutgoingFrame): boolean {
     if (!this.#open) return false
     if (this.#hasRoom()) this.#add(frame)
-    else if (this.#mayWait()) this.#keep(new PreparedMessage(frame))
+    else if (this.#mayWait()) this.#keep(new PreparedMessage(frame).frame(this.deflate))
     else return this.#refuse()
     return true
   }
@@ -143,8 +144,8 @@ export class SendQueue implements BatchWriter, TickTask {
    */
   broadcast (message: PreparedMessage): void {
     if (!this.#open) return
-    if (this.#hasRoom()) this.#take(message)
-    else if (this.#mayWait()) this.#keep(message)
+    if (this.#hasRoom()) this.#take(message.frame(this.deflate))
+    else if (this.#mayWait()) this.#keep(message.frame(this.deflate))
     else if (this.#owner.limits.slowPeer !== 'close') this.#refuse()
     else {
       this.#isTooSlow = true
@@ -155,7 +156,7 @@ export class SendQueue implements BatchWriter, TickTask {
   /** Sends a message only if `drained` would resolve with true at once. */
   offer (message: PreparedMessage): boolean {
     const isReady = this.#open && this.#waiting === undefined && this.#isHalfEmpty
-    if (isReady) this.#take(message)
+    if (isReady) this.#take(message.frame(this.deflate))
     return isReady
   }
 
@@ -171,7 +172,7 @@ export class SendQueue implements BatchWriter, TickTask {
   }
 
   #keep (message: WaitingMessage): void {
-    (this.#waiting ??= new WaitingMessages(this.deflate)).push(message)
+    (this.#waiting ??= new WaitingMessages()).push(message)
     this.#awaitWrite()
   }
 
@@ -233,7 +234,10 @@ export class SendQueue implements BatchWriter, TickTask {
     if (batcher.lengthOf(this) > 0) {
       if (broadcasts !== undefined) batcher.addFramed(this, broadcasts.bytes)
       batcher.flush()
-    } else if (broadcasts !== undefined) this.write(broadcasts.bytes)
+    } else if (broadcasts !== undefined) {
+      // A small batch is a view of Node's buffer pool, which a queued write would keep alive.
+      this.write(this.socket.writableLength > 0 ? compact(broadcasts.bytes) : broadcasts.bytes)
+    }
   }
 
   endTick (): void {
@@ -346,9 +350,8 @@ export class SendQueue implements BatchWriter, TickTask {
     else batcher.addBytes(this, firstByte, data)
   }
 
-  #take (message: PreparedMessage): void {
-    const frame = message.frame(this.deflate)
-    const { batcher } = this.#owner.appIo
+  #take (frame: PreparedBatch): void {
+    const { batcher, loop } = this.#owner.appIo
     const own = batcher.lengthOf(this) > 0
     const isSocket = this.socket instanceof Socket
     if (own && this.#broadcasts === undefined && isSocket) {
@@ -362,7 +365,7 @@ export class SendQueue implements BatchWriter, TickTask {
     ) {
       this.flush()
     }
-    this.#broadcasts = this.#broadcasts?.and(frame) ?? frame
+    this.#broadcasts = this.#broadcasts?.and(frame, loop) ?? frame
     this.#schedule()
   }
 
@@ -380,7 +383,7 @@ export class SendQueue implements BatchWriter, TickTask {
     for (let left = waiting?.length ?? 0; left > 0; left--) {
       if (!all && this.#isOverfull()) return
       const message = waiting?.shift()
-      if (message instanceof PreparedMessage) this.#take(message)
+      if (message instanceof PreparedBatch) this.#take(message)
       else if (message !== undefined) this.#add(message)
     }
   }
@@ -419,6 +422,12 @@ export class SendQueue implements BatchWriter, TickTask {
       this.#writeSent()
     })
   }
+}
+
+/** Returns a frame that stays valid when the caller reuses its buffer. */
+function withOwnBytes (frame: OutgoingFrame): OutgoingFrame {
+  if (frame.opcode === 'text') return frame
+  return { opcode: frame.opcode, data: copyUnpooled(frame.data) }
 }
 
 function sizeOf (frames: OutgoingFrame | readonly OutgoingFrame[]): number {

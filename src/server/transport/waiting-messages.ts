@@ -1,25 +1,19 @@
-import type { Deflate } from '../protocol/deflate.ts'
 import type { OutgoingFrame } from '../../wire/frame.ts'
-import { PreparedMessage } from './prepared-message.ts'
+import { PreparedBatch } from './prepared-batch.ts'
 
 /** A frame belongs to a result, a prepared message is a broadcast or comes from `ws.send`. */
-export type WaitingMessage = OutgoingFrame | PreparedMessage
+export type WaitingMessage = OutgoingFrame | PreparedBatch
 
 /** Memory of a waiting message or write besides its bytes: two buffers, two entries of a queue. */
 export const WAITING_OVERHEAD = 256
 
 /** Messages that are sent when the peer has taken those before them, in order. */
 export class WaitingMessages {
-  readonly #deflate: Deflate | undefined
   #messages: Array<WaitingMessage | undefined> = []
   #head = 0
   bytes = 0
   /** Bytes and overhead of the messages that do not belong to a result. */
   costOfOthers = 0
-
-  constructor (deflate: Deflate | undefined) {
-    this.#deflate = deflate
-  }
 
   get length (): number { return this.#messages.length - this.#head }
 
@@ -41,9 +35,8 @@ export class WaitingMessages {
   }
 
   #count (message: WaitingMessage, sign: 1 | -1): void {
-    const isPrepared = message instanceof PreparedMessage
-    const bytes =
-      isPrepared ? message.frame(this.#deflate).length : Buffer.byteLength(message.data)
+    const isPrepared = message instanceof PreparedBatch
+    const bytes = isPrepared ? message.length : Buffer.byteLength(message.data)
     this.bytes += sign * bytes
     if (isPrepared) this.costOfOthers += sign * (bytes + WAITING_OVERHEAD)
   }

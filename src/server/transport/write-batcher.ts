@@ -1,7 +1,7 @@
 import { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { EventLoop, TickTask } from '../event-loop.ts'
-import { MAX_HEADER_BYTES, writeHeader } from '../protocol/frame-header.ts'
+import { headerLength, MAX_HEADER_BYTES, writeHeader } from '../protocol/frame-header.ts'
 import { writeUtf8 } from '../protocol/short-text.ts'
 
 /** A connection that writes through the batcher. */
@@ -16,6 +16,11 @@ export const MAX_BATCH_BYTES = 64 * 1024
 
 /** Most batches are not longer than this. */
 const MAX_VIEWED_BYTES = 512
+
+/** The largest buffer that is kept for the next large frame. */
+const MAX_SPARE_BYTES = 2 * 1024 * 1024
+/** The fraction of the spare buffer that a frame must fill to use it. */
+const MIN_SPARE_USAGE = 0.75
 
 /**
  * Collects the frames that one connection sends in one read or tick in one buffer, so that they
@@ -36,6 +41,8 @@ export class WriteBatcher implements TickTask {
   /** The batch is `#bytes[#start, #end)`. The bytes before it may still wait in sockets. */
   #start = 0
   #end = 0
+  /** The buffer of the last large frame that was sent immediately. Reusing it avoids allocation. */
+  #spare: Buffer | undefined
   #writer: BatchWriter | undefined
   #reads = 0
   #scheduled = false
@@ -66,7 +73,7 @@ export class WriteBatcher implements TickTask {
   addText (writer: BatchWriter, firstByte: number, text: string): void {
     // A UTF-16 unit takes at most three bytes in UTF-8.
     const most = text.length * 3 + MAX_HEADER_BYTES
-    if (most > MAX_BATCH_BYTES) return this.addBytes(writer, firstByte, Buffer.from(text))
+    if (most > MAX_BATCH_BYTES) return this.#addLongText(writer, firstByte, text)
     this.#reserve(writer, most)
     const at = this.#end
     // Most texts are ASCII, so the length predicts the size of the header. Where it does not, the
@@ -83,13 +90,13 @@ export class WriteBatcher implements TickTask {
 
   /** Adds a frame of any kind. */
   addBytes (writer: BatchWriter, firstByte: number, data: Uint8Array): void {
-    const whole = data.length + MAX_HEADER_BYTES <= MAX_BATCH_BYTES
-    this.#reserve(writer, MAX_HEADER_BYTES + (whole ? data.length : 0))
+    const maxLength = MAX_HEADER_BYTES + data.length
+    if (maxLength > MAX_BATCH_BYTES) return this.#writeLarge(writer, firstByte, data, data.length)
+    this.#reserve(writer, maxLength)
     const payloadAt = writeHeader(this.#bytes, this.#end, firstByte, data.length)
     // Throws for a detached buffer. The header is not part of the batch then.
-    if (whole) this.#bytes.set(data, payloadAt)
-    this.#end = payloadAt + (whole ? data.length : 0)
-    if (!whole) this.#writeBehind(writer, data)
+    this.#bytes.set(data, payloadAt)
+    this.#end = payloadAt + data.length
   }
 
   /** Adds complete frames. */
@@ -117,6 +124,45 @@ export class WriteBatcher implements TickTask {
       // The bytes have been sent: reuse the same memory, which is still in the CPU cache.
       this.#start = this.#end = start
     }
+  }
+
+  #addLongText (writer: BatchWriter, firstByte: number, text: string): void {
+    const length = Buffer.byteLength(text)
+    const maxLength = MAX_HEADER_BYTES + length
+    if (maxLength > MAX_BATCH_BYTES) return this.#writeLarge(writer, firstByte, text, length)
+    this.#reserve(writer, maxLength)
+    const payloadAt = writeHeader(this.#bytes, this.#end, firstByte, length)
+    this.#end = payloadAt + writeUtf8(this.#bytes, text, payloadAt)
+  }
+
+  /**
+   * Writes a frame that does not fit in a batch. `length` is the size of the payload in bytes.
+   *
+   * The payload must be copied first: a socket keeps a reference to whatever the kernel does not
+   * accept immediately, and that is only known after the write.
+   */
+  #writeLarge (
+    writer: BatchWriter, firstByte: number, data: string | Uint8Array, length: number
+  ): void {
+    const frameLength = headerLength(length) + length
+    const buffer = this.#takeSpare(frameLength) ?? Buffer.allocUnsafeSlow(frameLength)
+    const payloadAt = writeHeader(buffer, 0, firstByte, length)
+    if (typeof data === 'string') buffer.write(data, payloadAt)
+    else buffer.set(data, payloadAt)
+    this.#reserve(writer, 0)
+    this.#writeBehind(writer, buffer.subarray(0, frameLength))
+    const wasSent = writer.socket instanceof Socket && writer.socket.writableLength === 0
+    if (wasSent && buffer.length <= MAX_SPARE_BYTES) this.#spare = buffer
+  }
+
+  /** Removes and returns the spare buffer, if a frame of this length fills most of it. */
+  #takeSpare (frameLength: number): Buffer | undefined {
+    const spare = this.#spare
+    if (spare === undefined || spare.length < frameLength) return undefined
+    // The socket may retain the whole buffer, while `maxBufferedBytes` counts only the frame.
+    if (frameLength < spare.length * MIN_SPARE_USAGE) return undefined
+    this.#spare = undefined
+    return spare
   }
 
   #view (start: number, end: number): Buffer {
