@@ -11,6 +11,7 @@ module.exports = [
       'docs/.vitepress/{dist,cache}/**',
       'example/dist/**',
       '.tap/**',
+      'coverage/**',
       'test/types/mistakes/**'
     ]
   }),

@@ -18,13 +18,13 @@ write('entry.js', buildScript(values))
 write('entry.d.ts', buildDeclarations(values, types))
 write('client/index.d.mts', "export * from './index.js'\n")
 
-/** Leaves a file alone that is right already: others may be reading it. */
+/** Skips a file that is already up to date, because another process may be reading it. */
 function write (name, text) {
   const path = join(root, 'dist', name)
   if (!existsSync(path) || readFileSync(path, 'utf8') !== text) writeFileSync(path, text)
 }
 
-/** The exported names but `websock` and `default`, values and types apart. */
+/** Lists the exported values and types, except `websock` and `default`. */
 function readExports (path) {
   const values = []
   const types = []
@@ -48,7 +48,7 @@ function readExports (path) {
 function buildScript (values) {
   return `'use strict'
 
-${HEADER}// Node finds the names for \`import { … }\` only where each is assigned by itself.
+${HEADER}// Node finds the names for \`import { … }\` only if each is assigned separately.
 const lib = require('./index.js')
 
 module.exports = lib.websock
@@ -78,9 +78,15 @@ declare namespace websock {
 }
 
 /**
- * The Fastify plugin: \`await app.register(websock, options)\`.
+ * The Fastify plugin. It adds the \`websocketHandler\` route option and \`app.websock\`. Await the
+ * registration before declaring routes. An invalid or unknown option throws a coded error.
  *
- * Throws a coded error for a wrong or unknown option.
+ * @example
+ * await app.register(websock)
+ *
+ * app.get('/echo', {
+ *   websocketHandler: { handleIn: (frame, _state, ws) => ws.push(frame) }
+ * })
  */
 declare function websock (instance: FastifyInstance, options: WebsockOptions): Promise<void>
 

@@ -39,7 +39,9 @@ void t.test('an app counts its connections, and closes those of a route', async 
   const listed = [...server.app.websock.connections].map(({ id, ref }) => [id, ref.address])
   t.strictSame(listed, ids.map((id) => [id, id]), 'in the order of their upgrades')
   t.strictSame(await (await fetch(server.http('/kick'), { method: 'POST' })).json(), { kicked: 3 })
-  for (const i of [0, 2, 3]) t.strictSame(await clients[i]?.closed, { code: 4001, reason: 'kicked' })
+  for (const i of [0, 2, 3]) {
+    t.strictSame(await clients[i]?.closed, { code: 4001, reason: 'kicked' })
+  }
   t.strictSame(await count(), { size: 1, routes: { '/v2/chat': 1 } })
   clients[1]?.close()
   await clients[1]?.closed

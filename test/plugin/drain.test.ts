@@ -30,7 +30,7 @@ async function startDrained (t: Teardown, options: WebsockOptions = {}) {
   })
 }
 
-void t.test('drain calls handleDrain, closes all connections, and refuses new ones', async (t) => {
+void t.test('drain calls handleDrain, closes all connections, and rejects new ones', async (t) => {
   const server = await startDrained(t)
   const clients = await server.open(5)
   const own = await connect(t, server.url('/own'))
@@ -39,7 +39,7 @@ void t.test('drain calls handleDrain, closes all connections, and refuses new on
     t.equal(await client.next(), 'the server restarts')
     t.strictSame(await client.closed, { code: 1012, reason: '' })
   }
-  t.strictSame(await own.closed, { code: 4001, reason: 'come back' }, 'a handler may stop by itself')
+  t.strictSame(await own.closed, { code: 4001, reason: 'come back' }, 'a handler may stop first')
   t.equal(await drained, 0)
   t.strictSame(server.drains, Array.from({ length: 5 }, () => ({ timeoutMs: 20_000 })))
   t.strictSame(server.ends, Array.from({ length: 5 }, () => ({ type: 'shutdown' })))
@@ -97,12 +97,13 @@ void t.test('the running callback and handleDrain finish before the close frame'
     t.strictSame(await client.closed, { code: 1012, reason: '' })
     t.strictSame(client.received, ['stored', 'the server restarts'])
     await ended
-    t.strictSame(server.log, ['handleIn one', 'aborted: false', 'handleDrain', 'terminate shutdown'], end)
+    const expected = ['handleIn one', 'aborted: false', 'handleDrain', 'terminate shutdown']
+    t.strictSame(server.log, expected, end)
     t.equal(countTimers(), timers, 'no timer keeps the process alive')
   }
 })
 
-void t.test('a running callback may stop, and its peer close, while a drain waits', async (t) => {
+void t.test('a connection can still close normally while a drain waits for it', async (t) => {
   const server = await startSlow(t)
   const [stops, closes] = [await connect(t, server.url('/')), await connect(t, server.url('/'))]
   for (const client of [stops, closes]) {
@@ -120,7 +121,7 @@ void t.test('a running callback may stop, and its peer close, while a drain wait
   t.match(server.log.filter((line) => line.startsWith('terminate')).sort().join(), /normal.*remote/)
 })
 
-void t.test('a drain abandons a callback that never ends after terminateTimeoutMs', async (t) => {
+void t.test('a drain abandons a callback that never settles after terminateTimeoutMs', async (t) => {
   const server = await startSlow(t, { terminateTimeoutMs: 200 })
   const client = await connect(t, server.url('/'))
   const holds = once(server.events, 'holds')
@@ -156,7 +157,7 @@ void t.test('after timeoutMs the remaining connections are destroyed and counted
   t.strictSame(server.ends, Array.from({ length: 4 }, () => ({ type: 'shutdown' })))
 })
 
-void t.test('options of a drain are checked', async (t) => {
+void t.test('rejects invalid drain options', async (t) => {
   const server = await startDrained(t)
   const code = 'FST_WEBSOCK_INVALID_OPTION'
   for (const options of [{ timeoutMs: 0 }, { timeout: 1 }]) {

@@ -81,7 +81,7 @@ for (const [name, fastify] of Object.entries(LOGGERS)) {
   })
 }
 
-void t.test('a line with an unreadable error is still logged', async (t) => {
+void t.test('a log entry with an unreadable error is still logged', async (t) => {
   const node = await startNode(t, undefined)
   node.app.websock.subscribe('r', { handleInfo: () => { throw UNREADABLE[0]?.[1] } })
   node.app.websock.publish('r', 1)

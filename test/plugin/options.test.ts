@@ -74,7 +74,7 @@ for (const name of names) {
     }
   })
 
-  void t.test(`${name} of a route is ${pluginOnly === true ? 'refused' : 'checked'}`, async (t) => {
+  void t.test(`${name} of a route is ${pluginOnly === true ? 'rejected' : 'checked'}`, async (t) => {
     const { app } = buildApp(t, { level: 'silent' })
     await app.register(websock)
     let last = 0
@@ -117,7 +117,7 @@ void t.test('the error shows the given value, shortened', async (t) => {
   }
 })
 
-void t.test('websocketOptions that are not an object are refused', async (t) => {
+void t.test('websocketOptions that are not an object are rejected', async (t) => {
   const { app } = buildApp(t)
   await app.register(websock)
   for (const websocketOptions of [null, true, 5, 'x', [], ['compress'], () => {}]) {

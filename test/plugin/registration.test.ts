@@ -12,7 +12,7 @@ const child = (...plugins: unknown[]) => async (app: FastifyInstance): Promise<v
   for (const plugin of plugins) await app.register(plugin as typeof websock)
 }
 
-void t.test('a second registration is refused at start', async (t) => {
+void t.test('a second registration is rejected at startup', async (t) => {
   for (const [name, plugins] of Object.entries({
     'on the same instance': [websock, websock],
     'in a child': [websock, child(websock)],
@@ -25,7 +25,7 @@ void t.test('a second registration is refused at start', async (t) => {
   }
 })
 
-void t.test('@fastify/websocket registered by the application is refused at start', async (t) => {
+void t.test('@fastify/websocket registered by the app is rejected at startup', async (t) => {
   for (const [name, plugins] of Object.entries({
     'before this plugin': [fastifyWebsocket, websock],
     'after this plugin': [websock, fastifyWebsocket],
@@ -43,7 +43,7 @@ void t.test('@fastify/websocket registered by the application is refused at star
   await t.rejects(async () => { await siblings.ready() }, { code: 'FST_WEBSOCK_FOREIGN_PLUGIN' })
 })
 
-void t.test('an invalid route is refused where it is declared', async (t) => {
+void t.test('an invalid route is rejected where it is declared', async (t) => {
   const { app } = buildApp(t)
   await app.register(websock)
   const method = { code: 'FST_WEBSOCK_ROUTE_METHOD', message: /must be GET/ }
@@ -76,7 +76,7 @@ void t.test('an invalid route is refused where it is declared', async (t) => {
   t.notOk(app.hasRoute({ method: 'GET', url: '/1' }), 'the route is not declared')
 })
 
-void t.test('a handler of the wrong shape is refused, and the error names its route', async (t) => {
+void t.test('a malformed handler is rejected with an error that names its route', async (t) => {
   const { app } = buildApp(t)
   await app.register(websock)
   for (const [websocketHandler, part, rule] of [
@@ -100,7 +100,7 @@ void t.test('a handler of the wrong shape is refused, and the error names its ro
   }
 })
 
-void t.test('a websocket route before the plugin has loaded is refused at once', async (t) => {
+void t.test('a route declared before the plugin has loaded throws immediately', async (t) => {
   const error = {
     code: 'FST_WEBSOCK_NOT_REGISTERED',
     statusCode: 500,
@@ -125,7 +125,7 @@ void t.test('a websocket route before the plugin has loaded is refused at once',
   }
 })
 
-void t.test('a schema of zod without its compilers is refused by name', async (t) => {
+void t.test('a zod schema without zod compilers fails with a helpful error', async (t) => {
   for (const part of ['receive', 'send', 'info']) {
     const { app } = buildApp(t)
     await app.register(websock)

@@ -132,6 +132,7 @@ void t.test(TITLE, { timeout: 120_000 }, async (t) => {
   t.strictSame(ledger.codes, { 1012: CLIENTS * 4 }, 'every client got 1012, once for each deploy')
   t.strictSame(Object.keys(ledger.refusals), ['503'], 'clients that reconnected too early got 503')
   t.equal(ledger.confirmed.size, sent, 'all messages were confirmed in the end')
-  t.strictSame([...ledger.confirmed].filter((message) => !stored.has(message)), [], 'all are stored')
+  const lost = [...ledger.confirmed].filter((message) => !stored.has(message))
+  t.strictSame(lost, [], 'every acknowledged message is stored')
   t.equal(ends['shutdown'], CLIENTS * 4, 'terminate ran for each connection that a deploy ended')
 })

@@ -51,7 +51,9 @@ void t.test('plain routes are unchanged', async (t) => {
   t.strictSame(statuses, ['200', '404', '200'], 'over one connection')
   const head = await fetch(server.http('/plain'), { method: 'HEAD' })
   const { headers } = head
-  t.strictSame([head.status, headers.get('content-length'), headers.get('upgrade')], [200, '5', null])
+  t.equal(head.status, 200)
+  t.equal(headers.get('content-length'), '5')
+  t.equal(headers.get('upgrade'), null)
   const body = new Blob(['{"a":1}'], { type: 'application/json' })
   const post = await fetch(server.http('/plain'), { method: 'POST', body })
   t.strictSame(await post.json(), { a: 1 })

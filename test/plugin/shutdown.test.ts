@@ -37,7 +37,7 @@ void t.test('a drain may take longer than the pluginTimeout of Fastify', async (
   t.strictSame(server.logs, [])
 })
 
-void t.test('paused and never reading clients do not delay app.close() longer', async (t) => {
+void t.test('paused clients and clients that never read cannot block app.close()', async (t) => {
   const limits = { closeTimeoutMs: 300, terminateTimeoutMs: 300, maxMailboxLength: 10 }
   const endings = await startEndings(t, {
     handleIn (data, ws) {

@@ -12,7 +12,7 @@ import { startRoute, startServer } from '../helpers/server.ts'
 
 // Programs of users that worked with 0.2.0, and that 0.3.0 broke.
 
-void t.test('over an engine infos of this process are the same objects', async (t) => {
+void t.test('with an engine, local infos keep their object identity', async (t) => {
   const { app, url } = await startRoute(t, {
     init (_request, ws) { ws.subscribe('jobs'); return ws.push('ready') },
     handleInfo: (info) => { (info as { reply?: (text: string) => void }).reply?.('done') }
@@ -36,7 +36,7 @@ void t.test('over an engine infos of this process are the same objects', async (
   t.equal(await replied, 'done')
 })
 
-void t.test('a client is not idle while a task works on its answer', async (t) => {
+void t.test('a client is not idle while a task prepares its response', async (t) => {
   const { url } = await startRoute(t, {
     handleIn (_message, _state, ws) {
       ws.run(async () => { await sleep(1_000); ws.send('the answer') })
@@ -45,7 +45,7 @@ void t.test('a client is not idle while a task works on its answer', async (t) =
   t.equal(await ask(t, url('/'), 'question'), 'the answer')
 })
 
-void t.test('what is queued leaves before the client closes', async (t) => {
+void t.test('the client sends its queue before it closes', async (t) => {
   const got = new Set<number>()
   let terminate = (): void => {}
   const ended = new Promise<void>((resolve) => { terminate = resolve })
@@ -83,7 +83,7 @@ void t.test('a callback may return what app.websock.subscribe returns', async (t
   t.equal(app.websock.connections.size, 2)
 })
 
-void t.test('an app without kept topics needs no more of Redis than before', async (t) => {
+void t.test('an app without kept topics needs no additional Redis commands', async (t) => {
   const acl = 'on nopass resetkeys resetchannels &websock:* -@all +ping +info +publish ' +
     '+subscribe +unsubscribe'
   const redis = await startBroker(t, {
