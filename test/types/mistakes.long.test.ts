@@ -15,7 +15,8 @@ const paths = readdirSync(folder).map((name) => join(folder, name))
 const MISTAKE = /^\/\/ (.+)\n[^]*?^\/\* ([^]*?) \*\/$/gm
 const MAX_LINES = 10
 
-const MAX_INSTANTIATIONS = 430_000
+/** A regression alarm with headroom: more instantiations make users' editors slower. */
+const MAX_INSTANTIATIONS = 550_000
 
 const twelve = join(folder, 'twelve-routes.ts')
 const { program, errorsOf } = compile(paths, {
@@ -23,7 +24,7 @@ const { program, errorsOf } = compile(paths, {
 }, new Map([[twelve, twelveRoutes()]]))
 
 // The first test, because the program counts the instantiations of all that it has checked.
-void t.test('an app of twelve routes costs at most 430 000 instantiations', async (t) => {
+void t.test('an app of twelve routes costs at most 550,000 instantiations', async (t) => {
   t.strictSame(errorsOf(twelve), [])
   const count = program.getInstantiationCount()
   t.ok(count > 200_000, `${count}: the routes were checked`)

@@ -4,202 +4,211 @@ import type { PingFrame, RawMessage } from '../../wire/frame.ts'
 import type { AskOptions } from '../options/options.ts'
 import type { Ref } from './ref.ts'
 import type { CloseDetail, Ok, Push, Stop, StopReason } from './result.ts'
-import type { Followed, KeptTopic, Topic } from './topic.ts'
+import type { TopicContext } from './topic-context.ts'
 
 /**
- * The messages that a route without a `send` schema may send: a string as text, bytes as binary, or
- * a message as it was received.
+ * What a route without a `send` schema can send: a string as a text message, bytes as a binary
+ * message, or a message in the form in which it was received.
  */
 export type RawSend = string | Uint8Array | RawMessage
 
 /**
- * One message, or a list of messages to send in order. Only the list is allowed when a message may
- * itself be an array.
+ * One message, or an array of messages to send in order. If a message can itself be an array, only
+ * the array of messages is accepted.
  */
 export type Messages<Send> =
   | ReadonlyArray<Send | PingFrame>
   | (Send extends readonly unknown[] ? never : Send)
   | (PingFrame & PingOf<Send>)
 
-// TypeScript reports a wrong message against the first type of that union. TypeScript 6 orders the
-// types by age: because this one is generic, it is younger than Send. TypeScript 7 orders them by
-// kind: an intersection comes after objects.
+// TypeScript explains a wrong message by comparing it with the first member of the union above,
+// which should be `Send` and not the ping. TypeScript 6 sorts members by creation time, and this
+// generic type is created after `Send`. TypeScript 7 sorts intersections after object types.
 // eslint-disable-next-line @typescript-eslint/no-unused-vars -- see above
 interface PingOf<Send> { readonly opcode: 'ping' }
 
 /**
- * A question to the client: a message, which gets the field `ref`, or a function that returns the
- * message with the ref in its place.
+ * The first argument of `ws.ask`: a message, to which the library adds a `ref` field (a correlation
+ * id), or a function that receives the ref and returns a message that contains it.
  */
 export type Question<Send> = Send | ((ref: string) => Send)
 
-interface BaseContext<in Send, in Info, out Answer> extends DeprecatedContext<Info> {
-  /** Unique in this process and, by its prefix, across processes. The same as `ref.address`. */
+/** The members of `ws` that every callback has. */
+interface BaseContext<in Send, in Info, out Answer>
+  extends TopicContext<Send, Info>, DeprecatedContext<Info> {
+  /** The id of this connection, unique across nodes. Equal to `ws.ref.address`. */
   readonly id: string
-  /** A reference to this connection, through which others post infos to it. */
+  /** A reference through which other code can post to, ask or close this connection. */
   readonly ref: Ref<Info>
   /** The Fastify instance of the route, for `ws.server.websock` and decorators. */
   readonly server: FastifyInstance
-  /** A child of the request's logger, with the id of the connection. */
+  /** A child of the request's logger that adds the connection id to each entry. */
   readonly log: FastifyBaseLogger
-  /** Aborted when the connection begins to end. */
+  /** Aborted when the connection starts to close. */
   readonly signal: AbortSignal
-  /** The subprotocol agreed on in the handshake, or null. */
+  /** The subprotocol negotiated in the handshake, or null. */
   readonly subprotocol: string | null
-  /** Bytes that wait to be sent: the operating system has not taken them yet. */
+  /** The number of outgoing bytes that the operating system has not accepted yet. */
   readonly bufferedBytes: number
   /**
-   * Infos dropped so far because the mailbox was full (`infoOverflow: 'drop'`), and with `slowPeer:
-   * 'wait'` also messages, which `droppedMessages` counts, too.
+   * The number of infos dropped because the mailbox was full (`infoOverflow: 'drop'`). With
+   * `slowPeer: 'wait'` it includes dropped messages, which `droppedMessages` counts as well.
    */
   readonly droppedInfos: number
   /**
-   * Messages dropped so far because the client reads too slowly: with `slowPeer: 'drop'`, and with
-   * `slowPeer: 'wait'` and `infoOverflow: 'drop'`.
+   * The number of outgoing messages dropped because the client reads too slowly. This happens with
+   * `slowPeer: 'drop'`, and with `slowPeer: 'wait'` combined with `infoOverflow: 'drop'`.
    */
   readonly droppedMessages: number
   /**
-   * Sends one message, or a list in order, at once. Works in callbacks, timers and tasks while the
-   * connection is open. Checks and serializes messages like `push`. The messages of the callback's
-   * result follow later.
+   * Sends a message, or an array of messages, immediately: before the result of the running
+   * callback. Works in callbacks, timers and tasks, and serializes like `ws.push`.
    *
-   * True: sent or queued. False: the connection is closing, or the client reads too slowly
-   * (`slowPeer`). Never throws: an unsendable message is logged, and ends the connection with 1011.
+   * Never throws. A message that cannot be serialized is logged and closes the connection with
+   * 1011.
+   *
+   * @returns True if the messages were sent or queued. False if the connection is closing, or the
+   * client reads too slowly (see the `slowPeer` option).
+   * @example
+   * ws.send({ event: 'progress', percent: 50 })
    */
   readonly send: (messages: Messages<Send>) => boolean
   /**
-   * Asks the client, and resolves with its answer: the first message with the ref of the question
-   * among its fields or items. No callback sees it, and it does not wait in the mailbox, so that a
-   * callback may await it. All other messages of the client wait meanwhile: ask in a task of `run`
-   * what a person has to answer.
+   * Sends a request to the client and resolves with its answer: the first message that contains
+   * the request's ref in one of its fields or items.
    *
-   * The type is that of the schema `answer`; without one the answer is checked by `receive`, and
-   * the type is given: `ws.ask<Answer>(…)`. Rejects with FST_WEBSOCK_NO_ANSWER when the time is
-   * over, the connection ends, or the answer does not match; with FST_WEBSOCK_UNSENDABLE; and with
-   * FST_WEBSOCK_LIMIT_REACHED when `maxTasks` questions wait.
+   * The answer bypasses the mailbox and reaches no callback, so a callback can await it. The
+   * client's other messages are queued meanwhile. If a person has to answer, ask from `ws.run`.
+   *
+   * The answer is validated and typed by the `answer` schema. Without one, `receive` validates it,
+   * and you name the type: `ws.ask<Answer>(…)`.
+   *
+   * @throws As a rejection: FST_WEBSOCK_NO_ANSWER after the timeout, on close, or for an invalid
+   * answer; FST_WEBSOCK_UNSENDABLE; FST_WEBSOCK_LIMIT_REACHED if `maxTasks` questions are pending.
+   * @example
+   * const { token } = await ws.ask({ event: 'token' }, { timeoutMs: 5_000 })
    */
   readonly ask: <A extends Answer = Answer>(
     question: Question<Send>, options?: AskOptions
   ) => Promise<A>
   /**
-   * Waits until the client has read enough. Resolves with true when at most half of
-   * `maxBufferedBytes` waits to be sent, usually at once. Resolves with false when the connection
-   * ends before that.
+   * Waits for a slow client (backpressure). Resolves with true once at most half of
+   * `maxBufferedBytes` is buffered, which is usually immediately, and with false if the connection
+   * closes first.
+   *
+   * @example
+   * for await (const row of rows) {
+   *   ws.send(row)
+   *   if (!await ws.drained()) break
+   * }
    */
   readonly drained: () => Promise<boolean>
   /**
-   * Ends the connection, like `ws.stop('normal', [code, reason])`. `code`: 1000–1003, 1007–1014
-   * or 3000–4999, 1000 by default. `reason`: at most 123 bytes.
+   * Closes the connection, like returning `ws.stop('normal', [code, reason])`. Messages sent
+   * before the call precede the close frame; the result of the running callback is discarded.
    *
-   * Messages from before the call are sent before the close frame. The result of the running
-   * callback is not sent any more. Never throws: an invalid code or reason ends the connection with
-   * 1011.
+   * Never throws. An invalid code or reason closes the connection with 1011.
+   *
+   * @param code 1000–1003, 1007–1014 or 3000–4999. Default: 1000.
+   * @param reason At most 123 bytes.
    */
   readonly close: (code?: number, reason?: string) => void
   /**
-   * Ends the connection at a time, like `ws.close`: a `Date`, or ms since 1970. For tokens that
-   * expire. No callback for a message starts after it, also when messages wait.
+   * Schedules `ws.close(code, reason)`, typically for the time at which a token expires. After
+   * that time no message is handled, even one that is already queued. A later call replaces the
+   * schedule.
    *
-   * A later call replaces it, and `undefined` or `null` takes it back. Throws
-   * FST_WEBSOCK_INVALID_TIME, also for seconds such as the `exp` of a JWT, and
+   * @param time A `Date` or Unix time in milliseconds. `undefined` or `null` cancels the close.
+   * @throws FST_WEBSOCK_INVALID_TIME, also for a time in seconds such as a JWT's `exp`;
    * FST_WEBSOCK_UNSENDABLE for an invalid code or reason.
+   * @example
+   * ws.closeAt(token.exp * 1000, 4401, 'token expired')
    */
   readonly closeAt: (
     time: Date | number | null | undefined, code?: number, reason?: string
   ) => void
   /**
-   * Starts a task that runs beside the callbacks, for streams, files and long queries.
+   * Starts a background task that does not block the mailbox. Use it for streams, files and slow
+   * queries.
    *
-   * `cancel()` of the returned task aborts `signal`, and so does the end of the connection.
-   * `terminate` then waits for the task, for at most `terminateTimeoutMs`. A rejection is logged,
-   * and ends the connection with 1011, except after the abort. No task starts once the connection
-   * has begun to end.
+   * The task's `signal` is aborted by `cancel()` and when the connection closes; `terminate` then
+   * waits for the task for at most `terminateTimeoutMs`. During a graceful shutdown, tasks have a
+   * second to finish before the abort. No task starts after the server has closed the connection.
    *
-   * When the server closes, tasks can finish; after a second `signal` is aborted. Throws
-   * FST_WEBSOCK_LIMIT_REACHED when `maxTasks` are running.
+   * A task that rejects before its abort is logged and closes the connection with 1011.
+   *
+   * @throws FST_WEBSOCK_LIMIT_REACHED if `maxTasks` tasks are running.
+   * @example
+   * ws.run(async (signal) => {
+   *   for await (const text of complete(prompt, { signal })) {
+   *     ws.send({ event: 'token', text })
+   *   }
+   * })
    */
   readonly run: (task: (signal: AbortSignal) => unknown) => Task
   /**
-   * Posts an info to this connection's own mailbox, behind the frames that were read in the same
-   * turn. False when the connection has ended or the mailbox is full.
+   * Posts an info (a server-side message) to this connection's own `handleInfo`. It is queued after
+   * the messages read in the same event loop turn.
+   *
+   * @returns False if the connection has closed or its mailbox is full.
    */
   readonly post: (info: Info) => boolean
   /**
-   * Posts an info once, after `ms` (0 to 2 147 483 647) milliseconds. The timer ends with the
-   * connection, and never keeps the process alive.
+   * Posts an info once after a delay, like `setTimeout`. The timer is cancelled when the connection
+   * closes, and never keeps the process alive.
+   *
+   * @param ms 0 to 2,147,483,647.
    */
   readonly postAfter: (info: Info, ms: number) => Timer
   /**
-   * Posts an info each `ms` (1 to 2 147 483 647) milliseconds. At most one info of each interval
-   * waits in the mailbox: further ticks are skipped meanwhile. As with Node's `setInterval`, the
-   * delays of single ticks add up.
+   * Posts an info repeatedly, like `setInterval`, including its drift. Ticks are skipped while the
+   * previous one is still in the mailbox. The timer is cancelled when the connection closes.
+   *
+   * @param ms 1 to 2,147,483,647.
+   * @example
+   * init (_args, ws) {
+   *   ws.postInterval('tick', 1_000)
+   * },
+   * handleInfo: (_tick, _state, ws) => ws.push({ now: Date.now() })
    */
   readonly postInterval: (info: Info, ms: number) => Timer
   /**
-   * Subscribes to a topic (1 to 1 024 characters): publications arrive as infos, and broadcasts are
-   * sent to the client. Idempotent; ends with the connection. Throws FST_WEBSOCK_INVALID_TOPIC,
-   * and FST_WEBSOCK_LIMIT_REACHED beyond `maxSubscriptions`.
-   *
-   * Broadcasts on the topic wait until the result of the running callback has been sent, so that a
-   * snapshot in the result is sent first. A change that is both in the snapshot and broadcast
-   * meanwhile is sent twice.
-   */
-  readonly subscribe: (topic: string | Topic<Send, Info>) => void
-  readonly unsubscribe: (topic: string | Topic | KeptTopic) => void
-  /**
-   * Follows a kept topic: sends what its client has missed since a position, and then each new
-   * message, behind the messages of the running callback's result. Ends with the connection or with
-   * `unsubscribe`; a second call replaces the first.
-   *
-   * `since`: the positions that the client has sent, or nothing. `last`: how many of the newest
-   * messages follow when the position is not known any more, or there is none; default 0.
-   *
-   * Rejects when the broker has been away for 2 s, and ends the connection with 1013.
-   */
-  readonly follow: (
-    topic: KeptTopic<Send>, since?: string, options?: { readonly last?: number }
-  ) => Promise<Followed>
-  /**
-   * Waits until publications of other nodes on this topic arrive, and their presence is here.
-   * Resolves with true; at once without an engine. Resolves with false when this connection is not
-   * subscribed, or ends or unsubscribes before. Rejects with FST_WEBSOCK_INVALID_TOPIC.
-   *
-   * Does not settle while the broker is away: bound the wait in `init`, whose `initTimeoutMs` ends
-   * the connection with 1011, and read again in `handleGap`.
-   */
-  readonly subscriptionReady: (topic: string | Topic) => Promise<boolean>
-  /** Sends a message to the clients of all other subscribers, like `app.websock.broadcast`. */
-  readonly broadcast: <Message>(topic: string | Topic<Message>, message: NoInfer<Message>) => void
-  /** Posts an info to all other subscribers, like `app.websock.publish`. */
-  readonly publish: <Published>(
-    topic: string | Topic<unknown, Published>,
-    info: NoInfer<Published>
-  ) => void
-  /**
-   * Adds a presence entry of this connection to a topic, until it ends. `key`: 1 to 1 024
-   * characters. `meta`: JSON of at most 8 KiB and 64 levels; tracking a key again replaces it.
-   * Subscribers of the topic on all nodes are notified. Throws FST_WEBSOCK_UNTRACKABLE,
-   * FST_WEBSOCK_INVALID_TOPIC.
-   */
-  readonly track: (topic: string | Topic, key: string, meta?: unknown) => void
-  readonly untrack: (topic: string | Topic, key: string) => void
-  /**
-   * Pauses reading of the socket, like Cowboy's `{active, false}`. Messages that were read before
-   * are still delivered. Nothing else is, not even the peer's close.
+   * Stops reading from the socket until `ws.resume()`. Messages that were already read are still
+   * delivered. Nothing else is noticed meanwhile, not even that the client has closed.
    */
   readonly pause: () => void
+  /** Resumes reading from the socket after `ws.pause()`. */
   readonly resume: () => void
 }
 
-/** The `ws` argument of `init`. The type of the state is inferred from its results. */
+/** The `ws` argument of `init`. The state's type is inferred from the result that it returns. */
 export interface InitContext<in Send, in Info, out Answer = unknown>
   extends BaseContext<Send, Info, Answer> {
+  /**
+   * Creates the result that sets the initial state and sends nothing. Return it from `init`.
+   *
+   * @example
+   * init: ({ params }, ws) => ws.ok({ room: params.room, count: 0 })
+   */
   readonly ok: <State>(state: State) => Ok<State>
+  /**
+   * Creates the result that sends messages, and optionally sets the initial state. It has no
+   * effect unless `init` returns it.
+   *
+   * @example
+   * init: (_args, ws) => ws.push({ event: 'welcome' }, { count: 0 })
+   */
   readonly push: {
     (messages: Messages<Send>): Push<never>
     <State>(messages: Messages<Send>, state: State): Push<State>
   }
-  /** Stops the connection. Without `state`, `terminate` receives an undefined state. */
+  /**
+   * Creates the result that sends `messages`, if any, and closes the connection. It has no effect
+   * unless `init` returns it. Without `state`, `terminate` receives undefined as the state.
+   *
+   * @example
+   * if (room === undefined) return ws.stop('normal', [4404, 'no such room'])
+   */
   readonly stop: {
     (reason?: StopReason, detail?: CloseDetail, messages?: Messages<Send>): Stop<never>
     <State>(
@@ -212,13 +221,39 @@ export interface InitContext<in Send, in Info, out Answer = unknown>
 }
 
 /**
- * The `ws` argument of all other callbacks. Without `state`, or with undefined, a result leaves the
- * state unchanged.
+ * The `ws` argument of every callback except `init`. A result without a state, or with undefined,
+ * leaves the state unchanged.
  */
 export interface Context<in Send, in Info, in out State, out Answer = unknown>
   extends BaseContext<Send, Info, Answer> {
+  /**
+   * Creates the result that replaces the state and sends nothing. Return it from the callback.
+   *
+   * @example
+   * handleIn: (_message, state, ws) => ws.ok({ ...state, count: state.count + 1 })
+   */
   readonly ok: (state?: State) => Ok<State>
+  /**
+   * Creates the result that sends a message, or an array of messages, and optionally replaces the
+   * state. It has no effect unless the callback returns it; `ws.send` sends immediately instead.
+   *
+   * @example
+   * handleIn (_message, { count }, ws) {
+   *   return ws.push({ event: 'count', count }, { count: count + 1 })
+   * }
+   */
   readonly push: (messages: Messages<Send>, state?: State) => Push<State>
+  /**
+   * Creates the result that closes the connection. It has no effect unless the callback returns
+   * it; `ws.close` closes immediately instead.
+   *
+   * @param reason `'normal'` (the default, 1000), `'restart'` (1012) or an `Error` (1011).
+   * @param detail Another close code, or `[code, reason]`.
+   * @param messages Sent before the close frame.
+   * @param state The state that `terminate` receives.
+   * @example
+   * return ws.stop('normal', [4403, 'banned'], { event: 'goodbye' })
+   */
   readonly stop: (
     reason?: StopReason,
     detail?: CloseDetail,
@@ -227,18 +262,17 @@ export interface Context<in Send, in Info, in out State, out Answer = unknown>
   ) => Stop<State>
 }
 
-/** The context of a callback with its types erased. */
+/** The `ws` argument as the library's own code sees it, without the route's types. */
 export type AnyContext = Context<unknown, unknown, unknown>
 
-/** A started task. */
+/** A background task started by `ws.run`. */
 export interface Task {
-  /** Aborts the signal of the task. Does nothing after the task has settled. */
+  /** Aborts the task's signal. Does nothing once the task has settled. */
   readonly cancel: () => void
 }
 
+/** A timer started by `ws.postAfter` or `ws.postInterval`. */
 export interface Timer {
-  /**
-   * Stops the timer. Does nothing after its end. An info that waits in the mailbox still arrives.
-   */
+  /** Stops the timer. An info that is already in the mailbox is still delivered. */
   readonly cancel: () => void
 }

@@ -7,21 +7,23 @@ export interface DrainInfo {
   readonly timeoutMs: number
 }
 
-/** The argument of `handleGap`: publications of other nodes were lost. */
+/**
+ * The argument of `handleGap`. A gap is a period in which publications from other nodes were lost.
+ */
 export interface GapInfo {
   /**
-   * The length of the gap in milliseconds: the time since the last proof that publications arrive.
-   * All topics of this connection are subscribed again, so data read from a database now misses
-   * nothing.
+   * The length of the gap in milliseconds, measured from the last time that publications were known
+   * to arrive. All topics of this connection are subscribed again, so data that is loaded now
+   * misses nothing.
    */
   readonly ms: number
 }
 
-/** An entry of presence. */
+/** One presence entry: a key that one connection tracks on a topic. */
 export interface PresenceEntry {
-  /** Not unique: several connections may use the same key. */
+  /** The key passed to `track`. Several connections, such as the tabs of one user, can share it. */
   readonly key: string
-  /** The meta given to `track`, as copied by JSON. */
+  /** A JSON copy of the `meta` passed to `track`. */
   readonly meta: unknown
   /** The address of the connection that tracks the entry, for `app.websock.ref`. */
   readonly address: string
@@ -29,17 +31,20 @@ export interface PresenceEntry {
 
 /**
  * The argument of `handlePresence`: the entries that joined and left a topic. Apply the leaves
- * first: a changed meta is a leave and a join.
+ * first, because a changed `meta` appears as a leave and a join.
  */
 export interface PresenceDiff {
+  /** The name of the topic. */
   readonly topic: string
-  /** `first`: no entry had this key before. One entry of a key says so. */
+  /** The added entries. `first` is true on one entry of each key that was absent before. */
   readonly joins: ReadonlyArray<PresenceEntry & { readonly first?: boolean }>
-  /** `last`: no entry has this key any more. One entry of a key says so. */
+  /** The removed entries. `last` is true on one entry of each key that is now absent. */
   readonly leaves: ReadonlyArray<PresenceEntry & { readonly last?: boolean }>
 }
 
-/** Returns the entries with this field: true in one entry of each of the keys, or else false. */
+/**
+ * Sets `first` or `last` on the entries: true on one entry of each of `keys`, false on the rest.
+ */
 export function markKeys<Entry extends Marked> (
   entries: Iterable<Entry>, field: 'first' | 'last', keys: Iterable<string>
 ): Entry[] {
@@ -53,8 +58,8 @@ export function markKeys<Entry extends Marked> (
 type Marked = PresenceEntry & { readonly first?: boolean, readonly last?: boolean }
 
 /**
- * Returns a copy of an entry with this field. It is not enumerable, because programs compare
- * entries with those of `app.websock.presence`; JSON has it.
+ * Returns a copy of an entry with `first` or `last` set. The field is not enumerable, because
+ * programs compare these entries with those of `app.websock.presence`. `toJSON` includes it.
  */
 export function markEntry<Entry extends Marked> (
   entry: Entry, field: 'first' | 'last', isMarked: boolean
@@ -70,8 +75,9 @@ function marksToJson (this: Marked): Marked {
 }
 
 /**
- * A message from the library to a handler. Each kind has its own callback, so that infos have only
- * the types that the route declares. `done`: called when the callback has ended, or will not run.
+ * An event from the library for a handler. Each type has its own callback, so that `handleInfo`
+ * receives only the route's own infos. `done` is called when the callback has finished, or will
+ * never run.
  */
 export type SystemMessage =
   | { readonly type: 'drain', readonly info: DrainInfo }

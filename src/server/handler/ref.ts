@@ -5,26 +5,31 @@ import { ASK_OPTIONS, type AskOptions } from '../options/options.ts'
 import type { AskLimits } from '../questions.ts'
 import { checkDetail } from './result.ts'
 
-/** Delivers the calls of refs. */
+/** Routes the calls of a ref to the connection with that address, on whichever node it is. */
 export interface RefTarget {
-  /** Asks the client of an address on any node, and resolves with its answer. */
+  /** Sends a request to the connection's client, and resolves with the answer. */
   ask (address: string, question: unknown, limits: AskLimits): Promise<unknown>
-  /** Posts an info to the connection of an address on any node. */
+  /** Posts an info to the connection's mailbox. */
   post (address: string, info: unknown): boolean
-  /** Ends the connection of an address on any node. */
+  /** Closes the connection. */
   close (address: string, code: number, reason: string): boolean
-  /** Ends the connection of an address on any node, and resolves with true when it has ended. */
+  /** Closes the connection, and resolves with true once its `terminate` has run. */
   replace (address: string): Promise<boolean>
 }
 
 /**
- * A reference to a connection on any node. Holds only the address, so that a kept ref keeps no
- * connection alive.
+ * A handle to a connection on any node. It holds only the address, so keeping a ref does not keep
+ * the connection in memory.
+ *
+ * @example
+ * await db.saveAddress(user.id, ws.ref.address)
+ * // Later, on any node:
+ * app.websock.ref(await db.loadAddress(user.id)).post({ type: 'refresh' })
  */
 export class Ref<in Info = unknown> {
   readonly #target: RefTarget
 
-  /** A string that can be stored. `app.websock.ref(address)` converts it back to a ref. */
+  /** The id of the connection. Store it, and get a ref back with `app.websock.ref(address)`. */
   readonly address: string
 
   constructor (address: string, target: RefTarget) {
@@ -33,36 +38,40 @@ export class Ref<in Info = unknown> {
   }
 
   /**
-   * Posts an info to that connection. False when it has ended or its mailbox is full, as far as
-   * this node knows.
+   * Posts an info to the connection's `handleInfo`.
+   *
+   * @returns False if this node knows that the connection has closed or its mailbox is full.
    */
   readonly post = (info: Info): boolean => this.#target.post(this.address, info)
 
   /**
-   * Asks the client of that connection, like its own `ws.ask`. A route that does not catch the
-   * rejection answers with 504.
+   * Sends a request to the connection's client and resolves with the answer, like `ws.ask`. An HTTP
+   * route that does not catch the rejection responds with 504.
    */
   ask<Answer = unknown> (
     question: object | ((ref: string) => unknown), options: AskOptions = {}
   ): Promise<Answer> {
     const answer = this.#ask(question, options)
-    // Only the client decides on it, so it must not end the process when nobody awaits it.
+    // A client can cause this rejection, so it must not crash the process if nobody awaits it.
     ignoreRejection(answer)
     return answer as Promise<Answer>
   }
 
   async #ask (question: unknown, options: AskOptions): Promise<unknown> {
-    // An AbortController has its signal in its prototype.
+    // `options` may be an AbortController, whose `signal` is a getter that spreading would miss.
     const given = { ...options, signal: options.signal }
     const limits = resolveOptions(given as AskOptions, ASK_OPTIONS, 'of ask')
     return this.#target.ask(this.address, question, limits)
   }
 
   /**
-   * Ends that connection like its own `ws.close`. `code`: 1000–1003, 1007–1014 or 3000–4999,
-   * 1000 by default. `reason`: at most 123 bytes. False when the connection has ended already, or
-   * when the request to another node certainly did not leave this one. Throws
-   * FST_WEBSOCK_UNSENDABLE.
+   * Closes the connection, like its own `ws.close`.
+   *
+   * @param code 1000–1003, 1007–1014 or 3000–4999. Default: 1000.
+   * @param reason At most 123 bytes.
+   * @returns False if the connection has already closed, or if it is on another node and the
+   * request could not be sent.
+   * @throws FST_WEBSOCK_UNSENDABLE for an invalid code or reason.
    */
   close (code = 1000, reason = ''): boolean {
     const checked = checkDetail([code, reason])
@@ -70,21 +79,23 @@ export class Ref<in Info = unknown> {
   }
 
   /**
-   * Ends that connection, so that another one of the same client can go on where it stopped. Its
-   * waiting messages are handled, as if the client had gone, and the client gets 1008 `replaced`.
+   * Closes the connection so that a newer one of the same client can take over. Its queued messages
+   * are still handled, as after a disconnect, and its client receives 1008 `replaced`.
    *
-   * Resolves with true when its `terminate` has run, also long ago. Resolves with false when that
-   * took too long, when `app.close()` has dropped what waited, and when its node is gone or of an
-   * older release. Rejects with FST_WEBSOCK_INVALID_ADDRESS in a callback of that connection, which
-   * would wait for itself.
+   * @returns True once its `terminate` has run, even if that was long ago. False if that takes too
+   * long, if `app.close()` dropped its queued messages, or if its node is gone or runs a release
+   * without `replace`.
+   * @throws FST_WEBSOCK_INVALID_ADDRESS, as a rejection, in a callback of that same connection,
+   * which would deadlock.
    */
   replace (): Promise<boolean> {
     const replaced = this.#target.replace(this.address)
-    // When nobody awaits it, it must not end the process.
+    // The rejection must not crash the process if nobody awaits it.
     ignoreRejection(replaced)
     return replaced
   }
 
+  /** Returns the address, so that a ref is serialized as a string. */
   toJSON (): string {
     return this.address
   }
@@ -92,4 +103,5 @@ export class Ref<in Info = unknown> {
 
 export interface Ref<in Info = unknown> extends DeprecatedRef<Info> {}
 
+// Compatibility (0.1.0): programs that call `ref.send(info)` would throw without this alias.
 keepOldNames(Ref.prototype, 'ref', { send: 'post' })

@@ -5,51 +5,68 @@ import { isPosition } from '../../wire/position.ts'
 import { closeCodes, isSendableCode, MAX_REASON_BYTES } from '../../wire/close-codes.ts'
 import type { TerminateReason } from '../lifecycle.ts'
 
+/** A value, or a promise of it. */
 export type Awaitable<T> = T | PromiseLike<T>
 
 /**
- * Why a handler stops its connection. The default close codes: 1000 for `normal`, 1012 for
- * `restart`, 1011 for an error.
+ * Why a handler closes its connection. It selects the default close code: 1000 for `'normal'`, 1012
+ * for `'restart'` and 1011 for an error.
  */
 export type StopReason = 'normal' | 'restart' | Error
 
 /**
- * A close code (1000–1003, 1007–1014, 3000–4999), or a code and a reason of at most 123
- * bytes.
+ * A close code (1000–1003, 1007–1014 or 3000–4999), or a code and a reason of at most 123 bytes.
  */
 export type CloseDetail = number | readonly [code: number, reason: string]
 
-/** A result: continue, perhaps with a new state. Created by `ws.ok()`. */
+/** The result of `ws.ok()`: keep the connection open, optionally with a new state. */
 export class Ok<out State> {
+  /** Distinguishes the kinds of result. */
   readonly type = 'ok'
 
-  constructor (readonly state: State | undefined) {}
-}
-
-/** A result: send these messages and continue. Created by `ws.push()`. */
-export class Push<out State> {
-  readonly type = 'push'
-
-  constructor (readonly messages: unknown, readonly state: State | undefined) {}
-}
-
-/** A result: send these messages, then close the connection. Created by `ws.stop()`. */
-export class Stop<out State> {
-  readonly type = 'stop'
-
   constructor (
-    readonly reason: StopReason,
-    readonly detail: CloseDetail | undefined,
-    readonly messages: unknown,
+    /** The new state. Undefined leaves the state unchanged. */
     readonly state: State | undefined
   ) {}
 }
 
+/** The result of `ws.push()`: send messages and keep the connection open. */
+export class Push<out State> {
+  /** Distinguishes the kinds of result. */
+  readonly type = 'push'
+
+  constructor (
+    /** The message, or the array of messages, to send. */
+    readonly messages: unknown,
+    /** The new state. Undefined leaves the state unchanged. */
+    readonly state: State | undefined
+  ) {}
+}
+
+/** The result of `ws.stop()`: send any final messages, then close the connection. */
+export class Stop<out State> {
+  /** Distinguishes the kinds of result. */
+  readonly type = 'stop'
+
+  constructor (
+    /** Why the connection closes. */
+    readonly reason: StopReason,
+    /** The close code and reason, if they differ from the default for `reason`. */
+    readonly detail: CloseDetail | undefined,
+    /** The messages to send before the close frame, if any. */
+    readonly messages: unknown,
+    /** The state that `terminate` receives. Undefined leaves the state unchanged. */
+    readonly state: State | undefined
+  ) {}
+}
+
+/** What `ws.ok()`, `ws.push()` or `ws.stop()` returns. */
 export type Result<State> = Ok<State> | Push<State> | Stop<State>
 
 /**
- * The return type of all callbacks except `terminate`: a result, or nothing (state unchanged,
- * nothing sent). What `app.websock.broadcast` and `app.websock.subscribe` return counts as nothing.
+ * The return type of every callback except `terminate`: a result, or nothing to leave the state
+ * unchanged and send no message. The return values of `app.websock.broadcast` and
+ * `app.websock.subscribe` count as nothing.
  */
 export type CallbackResult<State> = Awaitable<Result<State> | void>
 
@@ -70,37 +87,45 @@ export function stop<State> (
   return new Stop(reason, detail, messages, state)
 }
 
-/** Ends a subscription. A callback may return it: it is a result that changes nothing. */
+/**
+ * The function that ends a subscription of `app.websock.subscribe`. It doubles as a result that
+ * changes nothing, so that a callback can return it.
+ */
 export interface Unsubscribe extends Ok<never> {
   (): void
 }
 
-/** It returns `never` to fit each type that `app.websock.subscribe` has where it is called. */
+/**
+ * Makes an `Unsubscribe` of a function. The return type is `never` so that it satisfies every
+ * overload of `app.websock.subscribe`.
+ */
 export function createUnsubscribe (end: () => void): never {
   return Object.assign(end, new Ok<never>(undefined)) satisfies Unsubscribe as never
 }
 
 /**
- * Checks the return value of a callback. Undefined means that there is nothing to do. Throws
- * FST_WEBSOCK_INVALID_RESULT for a value that is not from `ok`, `push` or `stop`.
+ * Validates what a callback returned. Returns undefined if there is nothing to apply.
+ *
+ * @throws FST_WEBSOCK_INVALID_RESULT for a value that `ok`, `push` or `stop` did not create.
  */
 export function checkResult (value: unknown): Result<unknown> | undefined {
   if (value === undefined || value instanceof Ok) return value
   if (value instanceof Push || value instanceof Stop) return value
-  // What a kept broadcast resolves with: '' over an engine without a log.
+  // A broadcast on a kept topic resolves with a position, or with '' on an engine without history.
   if (value === '' || isPosition(value)) return undefined
   if (typeof value === 'function' && (value as Partial<Unsubscribe>).type === 'ok') return undefined
   throw new FST_WEBSOCK_INVALID_RESULT(describe(value))
 }
 
+/** The contents of a close frame. */
 export interface CloseFrame {
   readonly code: number
   readonly reason: string
 }
 
 /**
- * Returns the close frame for a stop, and the reason for `terminate`. Throws when the reason or the
- * close frame is invalid.
+ * Returns the close frame for a stop, and the reason that `terminate` receives. Throws if the
+ * reason or the close frame is invalid.
  */
 export function resolveStop (stopped: Stop<unknown>): {
   frame: CloseFrame
@@ -121,7 +146,7 @@ export function resolveStop (stopped: Stop<unknown>): {
   }
 }
 
-/** True also for an error of another realm, such as a vm context or a test runner. */
+/** Also recognizes errors from another realm, such as a `vm` context or a test runner. */
 function isError (value: unknown): value is Error {
   return value instanceof Error || isNativeError(value)
 }
@@ -135,8 +160,9 @@ function codeOf (reason: StopReason): number {
 }
 
 /**
- * Checks a close code and reason. Throws FST_WEBSOCK_UNSENDABLE for values that a close frame
- * cannot have.
+ * Validates a close code and reason.
+ *
+ * @throws FST_WEBSOCK_UNSENDABLE for values that a close frame cannot carry.
  */
 export function checkDetail (detail: CloseDetail): CloseFrame {
   const [code, reason = '']: readonly unknown[] = Array.isArray(detail) ? detail : [detail]
@@ -153,6 +179,7 @@ export function checkDetail (detail: CloseDetail): CloseFrame {
   return { code, reason }
 }
 
+/** Describes an invalid value for an error message. */
 function describe (value: unknown): string {
   if (typeof value === 'boolean') return `${value}: do not return what ws.send() or ws.post() gives`
   if (typeof value === 'string') return JSON.stringify(value.slice(0, 60))

@@ -6,13 +6,14 @@ declare const kTypes: unique symbol
 const kTopic = Symbol.for('fastify-websock.topic')
 
 /**
- * The name of a topic with the types of its messages and infos. Created by {@link topic}, and
- * accepted wherever a name is.
+ * A topic name with the types of its messages and infos. Create it with {@link topic}, and use it
+ * wherever a name is accepted.
  */
 export class Topic<out Message = unknown, out Info = unknown> {
   declare readonly [kTypes]: { readonly message: Message, readonly info: Info }
-  /** The text that TypeScript shows where a kept topic is given instead of this one. */
+  /** Exists only for the compile error that appears when a kept topic is passed instead. */
   declare readonly keep?: 'a topic with `keep` has followers: see ws.follow'
+  /** The name of the topic. */
   readonly name: string
   readonly [kTopic] = true
 
@@ -21,37 +22,43 @@ export class Topic<out Message = unknown, out Info = unknown> {
     Object.freeze(this)
   }
 
+  /** Returns the name of the topic. */
   toString (): string {
     return this.name
   }
 }
 
-/** What a topic keeps for clients that come back. */
+/** The retention of a kept topic: how much history is available for recovery. */
 export interface Keep {
-  /** The most messages: 1 to 65 536. */
+  /** The maximum number of messages in the history: 1 to 65,536. */
   readonly messages: number
-  /** The time that a message is kept, in ms: 1 to 1 week. */
+  /**
+   * How long a message is retained, in milliseconds: 1 to 604,800,000 (a week). Set it to the
+   * longest disconnection that clients should recover from.
+   */
   readonly ms: number
-  /** The field of each message that the library sets to its position. Default `position`. */
+  /** The field of each message in which the library writes its position. Default: `'position'`. */
   readonly field?: string
 }
 
 const WEEK_MS = 7 * 24 * 60 * 60_000
 const KEEP_OPTIONS = {
-  // Both have to be given: NaN does not fit.
+  // Both are required, so their default is NaN, which fails validation.
   messages: [integer(1, 65_536), NaN],
   ms: [integer(1, WEEK_MS), NaN],
   field: [text(64), 'position']
 } as const satisfies OptionTable<Keep>
 
 /**
- * A topic that keeps its newest messages, so that a client that comes back misses none. Created by
- * {@link topic} with `keep`. Clients follow it with `ws.follow`; `app.websock.broadcast` sends to
- * all of them.
+ * A topic with message history, from which a reconnecting client recovers what it missed. Create it
+ * with {@link topic} and `keep`. Connections follow it with `ws.follow`, and
+ * `app.websock.broadcast` sends to all of them.
  */
 export class KeptTopic<out Message = unknown> {
   declare readonly [kTypes]: { readonly message: Message, readonly info: never }
+  /** The name of the topic. */
   readonly name: string
+  /** The retention of the topic. */
   readonly keep: Keep
   readonly [kTopic] = true
 
@@ -61,35 +68,41 @@ export class KeptTopic<out Message = unknown> {
     Object.freeze(this)
   }
 
+  /** Returns the name of the topic. */
   toString (): string {
     return this.name
   }
 }
 
 /**
- * Adds the defaults to a `keep`. Throws FST_WEBSOCK_INVALID_OPTION and FST_WEBSOCK_UNKNOWN_OPTION.
+ * Validates `keep` and fills in its defaults.
+ *
+ * @throws FST_WEBSOCK_INVALID_OPTION or FST_WEBSOCK_UNKNOWN_OPTION.
  */
 export function resolveKeep (name: string, keep: Keep): Required<Keep> {
   const where = `in \`keep\` of the topic ${name}`
   return resolveOptions(withDefaults(keep ?? {}, KEEP_OPTIONS), KEEP_OPTIONS, where)
 }
 
-/** A topic of either kind, with the type of its messages. `Kept` is `Keep` for a kept topic. */
+/** A plain or kept topic with the type of its messages. `Kept` is `Keep` for a kept topic. */
 export interface BroadcastTopic<out Message, out Kept> {
   readonly [kTypes]: { readonly message: Message }
   readonly name: string
   readonly keep?: Kept
 }
 
-/** Where a client stands when it begins to follow a kept topic. */
+/** The result of `ws.follow`. */
 export interface Followed {
-  /** True: every message after the position that the client gave follows. */
+  /**
+   * True if every message after the client's position is replayed. If false, the client should
+   * discard what it has and start again.
+   */
   readonly recovered: boolean
-  /** The position before the first message that follows. */
+  /** The position (a cursor into the history) just before the first message that will be sent. */
   readonly position: string
 }
 
-/** The types of one topic. A type that is left out is `never`: nothing of its kind can be sent. */
+/** The types of a topic. An omitted type is `never`, so nothing of that kind can be sent. */
 export interface TopicTypes {
   /** The messages of `broadcast`, which are sent to the clients. */
   Message?: unknown
@@ -98,29 +111,39 @@ export interface TopicTypes {
 }
 
 /**
- * Creates a typed topic: `export const room = (id: string) => topic<{ Message: Said, Info: Tick
- * }>('room ' + id)`. With `keep` the topic keeps its newest messages: see {@link KeptTopic}.
+ * Creates a kept topic: a topic with message history, for `ws.follow`. The name (1 to 1,024
+ * characters) and `keep` are validated where the topic is used.
  *
- * Nothing is checked here. A name has 1 to 1 024 characters; an invalid name or `keep` is refused
- * where it is used.
+ * @example
+ * const room = (id: string) =>
+ *   topic<{ Message: Said }>(`room ${id}`, { keep: { messages: 500, ms: 120_000 } })
  */
 export function topic<T extends { Message?: unknown, Info?: never } = {}> (
   name: string, options: { readonly keep: Keep }
 ): KeptTopic<KeptMessageOf<T>>
+/**
+ * Creates a topic whose messages and infos are typed. The name (1 to 1,024 characters) is validated
+ * where the topic is used.
+ *
+ * @example
+ * const prices = topic<{ Message: Price }>('prices')
+ * app.websock.broadcast(prices, { symbol: 'ACME', cents: 1250 })
+ */
 export function topic<T extends TopicTypes = {}> (name: string): Topic<MessageOf<T>, InfoOf<T>>
 export function topic (name: string, options?: { readonly keep: Keep }): Topic | KeptTopic {
   return options?.keep === undefined ? new Topic(name) : new KeptTopic(name, options.keep)
 }
 
 type MessageOf<T> = T extends { Message: infer M } ? M : never
-/** Without types it takes any message, as a plain name does, which cannot stand for it. */
+/** An untyped kept topic accepts any message, because a plain name cannot replace it. */
 // eslint-disable-next-line @typescript-eslint/no-explicit-any -- fits each route that follows it
 type KeptMessageOf<T> = T extends { Message: infer M } ? M : any
 type InfoOf<T> = T extends { Info: infer I } ? I : never
 
 /**
- * Returns the name of a topic that is given as a `Topic` or by its name. Throws
- * FST_WEBSOCK_INVALID_TOPIC, and FST_WEBSOCK_KEPT_TOPIC for a kept topic.
+ * Returns the validated name of a plain topic.
+ *
+ * @throws FST_WEBSOCK_INVALID_TOPIC, or FST_WEBSOCK_KEPT_TOPIC for a kept topic.
  */
 export function nameOfTopic (topic: string | Topic): string {
   if (isKeptTopic(topic)) {
@@ -136,8 +159,9 @@ export function nameOfTopic (topic: string | Topic): string {
 const MAX_LENGTH = 1024
 
 /**
- * Checks that the name of a topic has 1 to 1 024 characters and no lone surrogate. Throws
- * FST_WEBSOCK_INVALID_TOPIC.
+ * Checks that a topic name has 1 to 1,024 characters and no lone surrogate.
+ *
+ * @throws FST_WEBSOCK_INVALID_TOPIC.
  */
 export function checkTopicName (name: unknown): asserts name is string {
   if (typeof name !== 'string') throw new FST_WEBSOCK_INVALID_TOPIC(MAX_LENGTH, typeof name)

@@ -1,0 +1,96 @@
+import type { Followed, KeptTopic, Topic } from './topic.ts'
+
+/** The options of `ws.follow`. */
+export interface FollowOptions {
+  /**
+   * How many of the newest messages to replay when the client has no position, or cannot be
+   * recovered from it. Default: 0.
+   */
+  readonly last?: number
+}
+
+/** The methods of `ws` for topics, message history and presence. */
+export interface TopicContext<in Send, in Info> {
+  /**
+   * Subscribes this connection to a topic. Broadcasts are sent to its client, and publications
+   * arrive in `handleInfo`. Subscribing twice has no further effect, and the subscription ends
+   * with the connection.
+   *
+   * Broadcasts on the topic are buffered until the result of the running callback has been sent,
+   * so a snapshot in that result arrives first. A change that is both in the snapshot and
+   * broadcast meanwhile reaches the client twice.
+   *
+   * @param topic A `topic()`, or a name of 1 to 1,024 characters.
+   * @throws FST_WEBSOCK_INVALID_TOPIC, or FST_WEBSOCK_LIMIT_REACHED above `maxSubscriptions`.
+   * @example
+   * async init ({ params }, ws) {
+   *   ws.subscribe(`board ${params.id}`)
+   *   return ws.push(await loadBoard(params.id))
+   * }
+   */
+  readonly subscribe: (topic: string | Topic<Send, Info>) => void
+  /**
+   * Ends a subscription made with `ws.subscribe`, or stops following a kept topic. Does nothing if
+   * there is none.
+   */
+  readonly unsubscribe: (topic: string | Topic | KeptTopic) => void
+  /**
+   * Follows a kept topic (a topic with message history): replays the messages that the client has
+   * missed, then sends each new one. They are sent after the result of the running callback.
+   *
+   * Following ends with the connection or with `ws.unsubscribe`. A second call for the same topic
+   * replaces the first. If the broker has been unavailable for 2 seconds, the promise rejects and
+   * the connection closes with 1013.
+   *
+   * @param since The position that the client sent, if any.
+   * @returns Whether the client was recovered, and the position at which the replay starts.
+   * @example
+   * async init ({ params, query }, ws) {
+   *   const { recovered, position } = await ws.follow(room(params.id), query.since, { last: 50 })
+   *   return ws.push({ event: 'joined', recovered, position })
+   * }
+   */
+  readonly follow: (
+    topic: KeptTopic<Send>, since?: string, options?: FollowOptions
+  ) => Promise<Followed>
+  /**
+   * Waits until the broker has confirmed the subscription, so that publications and presence from
+   * other nodes arrive. Resolves with true, immediately if there is no engine. Resolves with false
+   * if this connection is not subscribed, or unsubscribes or closes first.
+   *
+   * The promise stays pending while the broker is unavailable. Await it in `init`, where
+   * `initTimeoutMs` limits the wait and then closes with 1011, and reload data in `handleGap`.
+   *
+   * @throws FST_WEBSOCK_INVALID_TOPIC, as a rejection.
+   */
+  readonly subscriptionReady: (topic: string | Topic) => Promise<boolean>
+  /**
+   * Sends a message to the clients of all other subscribers of a topic, on every node. To include
+   * this connection, call `app.websock.broadcast`.
+   *
+   * @example
+   * ws.broadcast(`room ${state.room}`, { event: 'typing', user: state.user })
+   */
+  readonly broadcast: <Message>(topic: string | Topic<Message>, message: NoInfer<Message>) => void
+  /**
+   * Posts an info to `handleInfo` of all other subscribers of a topic, on every node. To include
+   * this connection, call `app.websock.publish`.
+   */
+  readonly publish: <Published>(
+    topic: string | Topic<unknown, Published>,
+    info: NoInfer<Published>
+  ) => void
+  /**
+   * Adds a presence entry for this connection to a topic, until `ws.untrack` or the close.
+   * Subscribers of the topic on all nodes are notified in `handlePresence`.
+   *
+   * @param key Who is present, usually a user id: 1 to 1,024 characters.
+   * @param meta JSON of at most 8 KiB and 64 levels. Tracking the key again replaces it.
+   * @throws FST_WEBSOCK_UNTRACKABLE or FST_WEBSOCK_INVALID_TOPIC.
+   * @example
+   * ws.track(`room ${params.id}`, user.id, { name: user.name })
+   */
+  readonly track: (topic: string | Topic, key: string, meta?: unknown) => void
+  /** Removes a presence entry of this connection. Does nothing if there is none. */
+  readonly untrack: (topic: string | Topic, key: string) => void
+}
