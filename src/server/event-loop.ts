@@ -164,7 +164,8 @@ export class TimeLimit {
     const leftMs = this.#until - this.#loop.now()
     // One more turn, in which everything is read that has arrived in time.
     this.#isOver = leftMs <= 0
-    this.#timer = setTimeout(end, leftMs, this)
+    // Node 24 prints a TimeoutNegativeWarning for a negative delay.
+    this.#timer = setTimeout(end, Math.max(0, leftMs), this)
   }
 }
 

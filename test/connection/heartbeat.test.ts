@@ -1,10 +1,29 @@
 import { createHook } from 'node:async_hooks'
+import { once } from 'node:events'
 import { setImmediate as turn, setTimeout as work } from 'node:timers/promises'
 import t from 'tap'
-import { connect, connectAndSend } from '../helpers/client.ts'
+import { connect, connectAndSend, refused } from '../helpers/client.ts'
 import { startEndings } from '../helpers/endings.ts'
 import { frame, openRaw, text, wire } from '../helpers/raw.ts'
-import { turns } from '../helpers/until.ts'
+import { echo, startServer } from '../helpers/server.ts'
+import { turns, watchProcess } from '../helpers/until.ts'
+
+// Node 24 emits TimeoutNegativeWarning only once per process, so this test must come first.
+void t.test('an expired timeout emits no process warning', async (t) => {
+  const warnings = watchProcess(t, 'warning')
+  const endings = await startEndings(t, {
+    async init (ws) {
+      await turn()
+      // Block the event loop past the timeout, so that its timer fires late.
+      const until = performance.now() + 30
+      while (performance.now() < until);
+      await once(ws.signal, 'abort')
+    }
+  }, { initTimeoutMs: 10 })
+  const client = await connect(t, endings.url('/'))
+  t.equal((await client.closed).code, 1011)
+  t.strictSame(warnings, [])
+})
 
 void t.test('an event loop that stalls repeatedly ends no peer that answers', async (t) => {
   const endings = await startEndings(t, {}, { heartbeatIntervalMs: 50, heartbeatTimeoutMs: 200 })
@@ -98,3 +117,19 @@ void t.test('an open connection has no timer', async (t) => {
   t.ok(started >= 200, 'each `init` started one')
   t.ok(timers.size < 20, `${timers.size} timers with 200 connections`)
 })
+
+for (const option of ['heartbeatIntervalMs', 'heartbeatTimeoutMs']) {
+  void t.test(`a connection limit does not probe clients when ${option} is 0`, async (t) => {
+    const server = await startServer(t, (app) => {
+      app.get('/devices', { websocketOptions: { [option]: 0 }, websocketHandler: echo })
+      app.get('/people', { websocketHandler: echo })
+    }, { websock: { maxConnections: 2, heartbeatTimeoutMs: 50 } })
+    const device = await openRaw(t, server.port, { path: '/devices' })
+    const deadClient = await openRaw(t, server.port, { path: '/people' })
+    t.equal((await refused(server.url('/devices'))).status, 503)
+    await deadClient.ended
+    await device.write(text('21.5')).until(() => wire(device).length > 0)
+    t.strictSame(wire(device), ['text 21.5'])
+    device.socket.destroy()
+  })
+}

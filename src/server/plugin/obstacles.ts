@@ -1,5 +1,5 @@
 import type { Connection } from '../connection/connection.ts'
-import { probe } from '../connection/heartbeat.ts'
+import { canProbe, probe } from '../connection/heartbeat.ts'
 
 /** The connections of one limit that are pinged together, and the time until the next ones. */
 const MAX_PINGED = 100
@@ -33,7 +33,7 @@ export class Obstacles {
     const all = silent.get(undefined)
     for (const connection of this.#connections()) {
       const { ending, liveness, options: { key } } = connection
-      if (ending || liveness.isProbed) continue
+      if (ending || liveness.isProbed || !canProbe(connection)) continue
       const group = key === undefined ? undefined : silent.get(key)
       if (all !== undefined) insert(all, connection)
       if (group !== undefined) insert(group, connection)
