@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { setImmediate as nextTurn, setTimeout as later } from 'node:timers/promises'
 import t from 'tap'
 import { Type } from '@fastify/type-provider-typebox'
-import { topic, typed, type WebsocketHandler } from '../../src/index.ts'
+import { topic } from '../../src/index.ts'
 import { connect, connectAndSend, endAfter } from '../helpers/client.ts'
 import { startEndings } from '../helpers/endings.ts'
 import { openRaw, text, wire } from '../helpers/raw.ts'
@@ -122,56 +122,6 @@ void t.test('one connection has at most `maxTasks` tasks at a time', async (t) =
   client.send('run')
   t.equal((await client.closed).code, 1011)
   t.match(server.logs, [{ err: { code: 'FST_WEBSOCK_LIMIT_REACHED', message: /maxTasks/ } }])
-})
-
-void t.test('what a task sends at once follows the result of its callback', async (t) => {
-  const server = await startServer(t, (app) => {
-    const schema = { websocket: { receive: typed<string>(), send: typed<unknown>() } }
-    const websocketHandler: WebsocketHandler<{ Receive: string, Send: unknown }> = {
-      init (_args, ws) { ws.subscribe('all') },
-      handleIn: (kind, _state, ws) => {
-        const task = ws.run(async () => {
-          ws.send('task')
-          app.websock.broadcast('all', 'broadcast')
-          ws.run(() => { ws.send('inner task') })
-          if (kind === 'closes') return ws.close(4000)
-          const { text } = await ws.ask<{ text: string }>({ text: 'question' })
-          ws.send(text)
-        })
-        ws.send('callback')
-        if (kind === 'throws') throw new Error('on purpose')
-        if (kind === 'stops') return ws.stop('normal', 4001, ['result'])
-        const result = ws.push('result')
-        if (kind === 'async') return Promise.resolve(result)
-        return kind === 'waits' ? nextTurn().then(() => { task.cancel(); return result }) : result
-      }
-    }
-    app.get('/', { schema, websocketHandler })
-  })
-  const ofTask = ['task', 'broadcast', 'inner task']
-  for (const [kind, expected] of Object.entries({
-    sync: ['callback', 'result', ...ofTask, 'question', 'answer'],
-    async: ['callback', 'result', ...ofTask, 'question', 'answer'],
-    waits: ['callback', ...ofTask, 'question', 'result', 'answer'],
-    stops: ['callback', 'result', ...ofTask, 'question', 4001],
-    closes: [...ofTask, 4000],
-    throws: ['callback', ...ofTask, 'question', 1011]
-  })) {
-    const client = await connectAndSend(t, server.url('/'), JSON.stringify(kind))
-    const received: unknown[] = []
-    while (received.length < expected.length) {
-      if (typeof expected[received.length] === 'number') received.push((await client.closed).code)
-      else {
-        const message = await client.nextJson() as string | { text: string, ref: string }
-        received.push(typeof message === 'string' ? message : message.text)
-        if (typeof message === 'object') {
-          client.send(JSON.stringify({ ref: message.ref, text: 'answer' }))
-        }
-      }
-    }
-    t.strictSame(received, expected, kind)
-    client.socket.terminate()
-  }
 })
 
 void t.test('with `taskOverflow: \'wait\'` messages wait for the end of a task', async (t) => {

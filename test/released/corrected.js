@@ -12,6 +12,10 @@ module.exports = {
     'an open connection has no timer':
       'it finds timers of the server by the folders of the source'
   },
+  'test/connection/tasks.test.ts': {
+    'what a task sends at once follows the result of its callback':
+      'a `ws.send` of the callback overtook the earlier calls of its task'
+  },
   'test/plugin/registration.test.ts': {
     'routes work beside a second copy of the library in the process':
       'it finds the copy by the path of a source file'

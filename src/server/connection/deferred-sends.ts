@@ -2,10 +2,14 @@ import type { OutgoingFrame } from '../../wire/frame.ts'
 import { PreparedMessage } from '../transport/prepared-message.ts'
 import type { Cursor } from './route-context.ts'
 import type { ConnectionCore } from './core.ts'
+import { copyFrame } from './dispatch.ts'
 
 export interface DeferredSendsOwner extends ConnectionCore {
   closeSlowPeer (bufferedBytes: number): void
 }
+
+/** Each buffered message needs a few objects, so the limit must bound tiny messages too. */
+const MIN_BYTES_PER_MESSAGE = 64
 
 interface Deferred {
   /** A frame that a task has sent, or a broadcast. */
@@ -21,7 +25,8 @@ interface Deferred {
  * - Broadcasts on topics that the callback has subscribed to. They wait for the result, however
  *   long it takes, so that a snapshot in the result arrives before the updates to it.
  * - Messages that a task sends right after the callback has started it. They only wait for a
- *   callback that does not await anything, because a callback may await its own task.
+ *   callback that does not await anything, because a callback may await its own task. Call order
+ *   comes first: when the callback itself sends a message, they are flushed ahead of it.
  */
 export class DeferredSends {
   /** The topics that the running callback has subscribed to. */
@@ -36,6 +41,7 @@ export class DeferredSends {
   #rejected = 0
   /** Whether a message that is sent now counts as a task's, and is therefore deferred. */
   #isInTask = false
+  #hasTaskMessages = false
 
   constructor (connection: DeferredSendsOwner) {
     this.#connection = connection
@@ -60,31 +66,42 @@ export class DeferredSends {
 
   /** Buffers the frames of `ws.send`. Returns false if the caller must send them now. */
   holdFrames (frames: OutgoingFrame | OutgoingFrame[]): boolean {
-    if (!this.#defersTaskMessages()) return false
-    for (const frame of [frames].flat()) this.#defer(frame, frame.data.length, false)
+    if (!this.#holdOrFlush()) return false
+    for (const frame of [frames].flat()) {
+      // Copied, because the caller may reuse its buffer when `ws.send` returns.
+      this.#defer(copyFrame(frame), Buffer.byteLength(frame.data), false)
+    }
     return true
   }
 
   /** Buffers a broadcast. Returns false if the caller must send it now. */
   holdBroadcast (message: PreparedMessage, topic: string): boolean {
     const isFromNewTopic = this.topics.has(topic)
-    if (!isFromNewTopic && !this.#defersTaskMessages()) return false
+    if (!isFromNewTopic && !this.#holdOrFlush()) return false
     if (this.#isFull) this.#rejected++
     else this.#defer(message, message.frame(undefined).bytes.length, isFromNewTopic)
     return true
   }
 
-  /** A full buffer is flushed rather than treated as a slow peer: the client may well keep up. */
-  #defersTaskMessages (): boolean {
+  /** Returns true if a new message must be deferred. Otherwise sends what must precede it. */
+  #holdOrFlush (): boolean {
+    // Compatibility (0.3.0): without the first flush, a callback's `ws.send` would overtake the
+    // earlier calls of its task.
+    if (!this.#isInTask && this.#hasTaskMessages) this.flushTaskMessages()
+    // A full buffer does not mean that the peer is slow: it may well keep up.
     if (this.#isInTask && this.#isFull) this.flushTaskMessages()
     return this.#isInTask
   }
 
-  get #isFull (): boolean { return this.bytes >= this.#connection.limits.maxBufferedBytes }
+  get #isFull (): boolean {
+    const cost = Math.max(this.bytes, this.#deferred.length * MIN_BYTES_PER_MESSAGE)
+    return cost >= this.#connection.limits.maxBufferedBytes
+  }
 
   #defer (message: Deferred['message'], bytes: number, isFromNewTopic: boolean): void {
     this.#deferred.push({ message, bytes, isFromNewTopic })
     this.bytes += bytes
+    if (!isFromNewTopic) this.#hasTaskMessages = true
   }
 
   /** Sends everything that is buffered. Called after the callback's result has been sent. */
@@ -101,6 +118,7 @@ export class DeferredSends {
   /** Sends the tasks' messages without waiting for the result, and stops deferring them. */
   flushTaskMessages (): void {
     this.#isInTask = false
+    this.#hasTaskMessages = false
     this.#flush(({ isFromNewTopic }) => !isFromNewTopic)
   }
 
