@@ -1,9 +1,10 @@
 import type { FastifySchema } from 'fastify'
 import { FST_WEBSOCK_UNDESCRIBABLE } from '../server/errors.ts'
 import type { MountedRoute } from '../server/plugin/route.ts'
+import { SharedIndexes, type SharedIndex } from '../server/messages/references.ts'
 import { describeChannel } from './channel.ts'
 import type { AsyncApiOptions } from './options.ts'
-import { SchemaBook, SharedIndexes, toSafeKey, type SharedIndex } from './schema-book.ts'
+import { SchemaBook, toSafeKey } from './schema-book.ts'
 import type {
   AsyncApiChannel,
   AsyncApiDocument,

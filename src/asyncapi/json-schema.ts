@@ -1,7 +1,7 @@
+import {
+  copyChildren, hasSubschemas, isObject, toObject, type SchemaObject
+} from '../server/messages/subschemas.ts'
 import type { DocumentSchema } from './types.ts'
-
-/** A JSON Schema as an object; `true` and `false` are `{}` and `{ not: {} }`. */
-export type SchemaObject = Readonly<Record<string, unknown>>
 
 /** The side of a transforming schema that is on the wire. */
 export type Side = 'input' | 'output'
@@ -19,29 +19,6 @@ interface StandardSchema {
 
 const TYPES: ReadonlySet<unknown> = new Set(
   ['string', 'number', 'integer', 'boolean', 'object', 'array', 'null'])
-/** Keywords whose value is a schema, a list of schemas, or an object of schemas. */
-const SCHEMA = new Set([
-  'additionalItems',
-  'additionalProperties',
-  'contains',
-  'else',
-  'if',
-  'items',
-  'not',
-  'propertyNames',
-  'then',
-  'unevaluatedItems',
-  'unevaluatedProperties'
-])
-const LIST = new Set(['allOf', 'anyOf', 'items', 'oneOf', 'prefixItems'])
-const MAP = new Set([
-  '$defs',
-  'definitions',
-  'dependencies',
-  'dependentSchemas',
-  'patternProperties',
-  'properties'
-])
 /**
  * Keywords that are not copied to a document: identifiers (references lead to `components`),
  * keywords to which AsyncAPI gives another meaning, and functions or texts of a validator.
@@ -68,17 +45,6 @@ const LEFT_OUT = new Set([
   'schema',
   'schemaFormat'
 ])
-
-/** Tells whether a value is an object and not an array, as a JSON Schema is. */
-export function isObject (value: unknown): value is SchemaObject {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
-}
-
-/** Returns a schema that is `true` or `false` as an object. */
-export function toObject (schema: unknown): SchemaObject {
-  if (isObject(schema)) return schema
-  return schema === false ? { not: {} } : {}
-}
 
 /**
  * Converts a schema to JSON Schema. Returns a JSON Schema unchanged, and converts zod and others by
@@ -110,13 +76,6 @@ export function vendorOf (schema: unknown): string | undefined {
   return isObject(schema) && isStandard(schema) ? schema['~standard'].vendor : undefined
 }
 
-/** Calls `visit` for each direct subschema that is an object. */
-export function forEachChild (schema: SchemaObject, visit: (child: SchemaObject) => void): void {
-  for (const [keyword, value] of Object.entries(schema)) {
-    copyChildren(keyword, value, (child) => { if (isObject(child)) visit(child) })
-  }
-}
-
 /**
  * Copies a schema to draft 07, as JSON data, without identifiers and references. Calls `convert`
  * for each subschema.
@@ -133,29 +92,12 @@ export function copySchema (
   return copy
 }
 
-/** Copies the value of a keyword, if its value is a schema, a list or an object of schemas. */
-function copyChildren (
-  keyword: string,
-  value: unknown,
-  convert: (child: unknown) => unknown
-): unknown {
-  if (LIST.has(keyword) && Array.isArray(value) && value.length > 0) return value.map(convert)
-  if (MAP.has(keyword) && isObject(value)) {
-    return Object.fromEntries(Object.entries(value).map(([key, item]) =>
-      [key, Array.isArray(item) ? item : convert(item)]))
-  }
-  const isSchema = typeof value === 'boolean' || isObject(value)
-  return SCHEMA.has(keyword) && isSchema ? convert(value) : undefined
-}
-
 function copyKeyword (
   keyword: string,
   value: unknown,
   convert: (child: unknown) => unknown
 ): unknown {
-  if (LIST.has(keyword) || MAP.has(keyword) || SCHEMA.has(keyword)) {
-    return copyChildren(keyword, value, convert)
-  }
+  if (hasSubschemas(keyword)) return copyChildren(keyword, value, convert)
   // OpenAPI has an object of examples.
   return keyword === 'examples' && !Array.isArray(value) ? undefined : toJson(value)
 }

@@ -1,17 +1,11 @@
 import { isCodec, type AnyCodec } from '../wire/codec.ts'
 import { findDiscriminatingField, membersOf } from '../server/messages/union.ts'
+import { dereference, enter, locate, type Located } from '../server/messages/references.ts'
+import { isObject, toObject, type SchemaObject } from '../server/messages/subschemas.ts'
 import { TypeToken } from '../server/messages/typed.ts'
 import type { ChannelOptions } from './channel.ts'
-import {
-  isObject, toJson, toJsonSchema, toObject, vendorOf, type SchemaObject
-} from './json-schema.ts'
-import {
-  dereference,
-  enter,
-  locate,
-  type Located,
-  type SchemaBook
-} from './schema-book.ts'
+import { toJson, toJsonSchema, vendorOf } from './json-schema.ts'
+import type { SchemaBook } from './schema-book.ts'
 import type { AsyncApiMessage, DocumentSchema } from './types.ts'
 
 /** One message. `member` is the schema with its texts and examples. */

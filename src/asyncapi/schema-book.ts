@@ -1,22 +1,12 @@
 import { createHash } from 'node:crypto'
 import {
-  copySchema, forEachChild, isObject, toObject, toText, type SchemaObject
-} from './json-schema.ts'
+  enter, hasId, isOnlyReference, refOf, resolve, type Located
+} from '../server/messages/references.ts'
+import {
+  forEachChild, isObject, toObject, type SchemaObject
+} from '../server/messages/subschemas.ts'
+import { copySchema, toText } from './json-schema.ts'
 import type { DocumentSchema } from './types.ts'
-
-/** A schema, and the base of its references. */
-export interface Located {
-  readonly schema: SchemaObject
-  /** The base URI of the references in the schema. */
-  readonly base: string
-  readonly index: Index
-}
-
-/** The schemas that references can resolve to, by URI. */
-interface Index {
-  readonly own: ReadonlyMap<string, Located>
-  readonly shared: ReadonlyMap<string, Located> | undefined
-}
 
 /** Names the component of a schema. The parameters are those of @fastify/swagger. */
 export type BuildLocalReference = (
@@ -31,10 +21,6 @@ interface SchemaText {
   /** The schemas that it refers to directly. */
   readonly references: readonly Located[]
 }
-
-/** Ids are resolved against this URL, like in Ajv: `shared#` is `schema:///shared`. */
-const ROOT = 'schema:///'
-const ANNOTATIONS = new Set(['$defs', '$id', '$ref', '$schema', 'definitions'])
 
 /** The schemas of one document. Each referenced schema becomes one component. */
 export class SchemaBook {
@@ -67,11 +53,9 @@ export class SchemaBook {
     const copy = copySchema(schema, (child) => this.#convert(child, located))
     const ref = refOf(schema)
     if (ref === undefined) return copy
-    const reference = toReference(this.#name(resolve(ref, located), ref))
+    const reference = toReference(this.#name(resolveOrThrow(ref, located), ref))
     // Draft 07 ignores keywords beside a reference. Ajv does not.
-    return Object.keys(schema).every((key) => ANNOTATIONS.has(key))
-      ? reference
-      : { allOf: [reference], ...copy }
+    return isOnlyReference(schema) ? reference : { allOf: [reference], ...copy }
   }
 
   /** The name of a schema's component. Creates the component if it does not exist. */
@@ -125,7 +109,7 @@ export class SchemaBook {
     const visit = (child: SchemaObject, parent: Located): void => {
       const at = enter(child, parent)
       const ref = refOf(child)
-      if (ref !== undefined) references.push(resolve(ref, at))
+      if (ref !== undefined) references.push(resolveOrThrow(ref, at))
       forEachChild(child, (inner) => visit(inner, at))
     }
     visit(located.schema, located)
@@ -135,115 +119,13 @@ export class SchemaBook {
   }
 }
 
-/** The schemas that a Fastify context shares (`addSchema`), for {@link locate}. */
-export type SharedIndex = Index
-
-/** Indexes the shared schemas of contexts. Contexts that share the same schemas have one index. */
-export class SharedIndexes {
-  /** By the last schema, which few lists have in common. */
-  readonly #known = new Map<unknown, { schemas: readonly unknown[], index: SharedIndex }>()
-
-  of (context: { getSchemas (): Readonly<Record<string, unknown>> }): SharedIndex {
-    const schemas = Object.values(context.getSchemas())
-    const known = this.#known.get(schemas.at(-1))
-    const isSame = known?.schemas.length === schemas.length &&
-      schemas.every((schema, i) => schema === known.schemas[i])
-    if (isSame) return known.index
-    const index = indexShared(schemas)
-    this.#known.set(schemas.at(-1), { schemas, index })
-    return index
-  }
-}
-
-function indexShared (schemas: readonly unknown[]): SharedIndex {
-  const own = new Map<string, Located>()
-  const index: Index = { own, shared: undefined }
-  for (const schema of schemas) {
-    if (isObject(schema)) collect(schema, { schema, base: ROOT, index }, own)
-  }
-  return index
-}
-
-/** A schema of a route, whose references may resolve to shared schemas. */
-export function locate (schema: SchemaObject, shared: Index): Located {
-  const own = new Map<string, Located>()
-  // A schema without an id needs its own base: ROOT belongs to the shared schemas.
-  const base = `${ROOT}?`
-  const located = { schema, base, index: { own, shared: shared.own } }
-  own.set(base, located)
-  collect(schema, located, own)
-  return located
-}
-
-/** Follows references until it finds a schema that is not only a reference. */
-export function dereference (located: Located): Located {
-  let current = enter(located.schema, located)
-  for (const seen = new Set<SchemaObject>(); !seen.has(current.schema);) {
-    const ref = refOf(current.schema)
-    if (ref === undefined || Object.keys(current.schema).some((key) => !ANNOTATIONS.has(key))) break
-    seen.add(current.schema)
-    current = resolve(ref, current)
-  }
-  return current
-}
-
-/** Locates a schema that is nested in a located one. */
-export function enter (schema: SchemaObject, { base, index }: Located): Located {
-  return { schema, base: hasId(schema) ? toUri(schema['$id'] as string, base)[0] : base, index }
-}
-
-function resolve (ref: string, { base, index }: Located): Located {
-  const [uri, fragment] = toUri(ref, base)
-  const anchored = find(`${uri}#${fragment}`, index)
-  if (anchored !== undefined) return anchored
-  let located = find(uri, index)
-  for (const part of fragment.split('/').slice(1)) {
-    const key = decodeURIComponent(part).replaceAll('~1', '/').replaceAll('~0', '~')
-    const found = located?.schema[key]
-    const child = typeof found === 'boolean' ? toObject(found) : found
-    located = located && typeof child === 'object' && child !== null
-      ? enter(child as SchemaObject, located)
-      : undefined
-  }
-  if (located === undefined || (fragment !== '' && !fragment.startsWith('/'))) {
-    throw new TypeError(
-      `the reference ${ref} cannot be resolved: share its schema by app.addSchema, or let ` +
-      '`transform` convert it'
-    )
-  }
-  return located
-}
-
-function find (uri: string, { own, shared }: Index): Located | undefined {
-  return own.get(uri) ?? shared?.get(uri)
-}
-
-/** Adds every `$id` and anchor in a schema to `found`. */
-function collect (schema: SchemaObject, parent: Located, found: Map<string, Located>): void {
-  const located = enter(schema, parent)
-  if (hasId(schema)) found.set(located.base, located)
-  for (const keyword of ['$anchor', '$dynamicAnchor', '$id']) {
-    const anchor = schema[keyword]
-    if (typeof anchor !== 'string' || (keyword === '$id' && !anchor.startsWith('#'))) continue
-    found.set(`${located.base}#${anchor.replace('#', '')}`, located)
-  }
-  forEachChild(schema, (child) => collect(child, located, found))
-}
-
-/** An `$id` that begins with `#` is an anchor (draft 06). */
-function hasId ({ $id }: SchemaObject): boolean {
-  return typeof $id === 'string' && !$id.startsWith('#') && $id !== ''
-}
-
-function refOf ({ $ref, $dynamicRef, $recursiveRef }: SchemaObject): string | undefined {
-  const ref = $ref ?? $dynamicRef ?? $recursiveRef
-  return typeof ref === 'string' ? ref : undefined
-}
-
-function toUri (id: string, base: string): [uri: string, fragment: string] {
-  const whole = id.startsWith('#') ? base + id : new URL(id, base).href
-  const [uri = '', fragment = ''] = whole.split('#')
-  return [uri, fragment]
+function resolveOrThrow (ref: string, from: Located): Located {
+  const target = resolve(ref, from)
+  if (target !== undefined) return target
+  throw new TypeError(
+    `the reference ${ref} cannot be resolved: share its schema by app.addSchema, or let ` +
+    '`transform` convert it'
+  )
 }
 
 function nameOf (

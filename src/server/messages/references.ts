@@ -1,0 +1,133 @@
+import { forEachChild, isObject, toObject, type SchemaObject } from './subschemas.ts'
+
+/** A schema together with what is needed to resolve its `$ref`s. */
+export interface Located {
+  readonly schema: SchemaObject
+  /** The base URI of the references in the schema. */
+  readonly base: string
+  readonly index: Index
+}
+
+/** The schemas that references can resolve to, by URI. */
+interface Index {
+  readonly own: ReadonlyMap<string, Located>
+  readonly shared: ReadonlyMap<string, Located> | undefined
+}
+
+/** Ids are resolved against this URL, like in Ajv: `shared#` is `schema:///shared`. */
+const ROOT = 'schema:///'
+const ANNOTATIONS = new Set(['$defs', '$id', '$ref', '$schema', 'definitions'])
+
+/** The schemas that a Fastify context shares (`addSchema`), for {@link locate}. */
+export type SharedIndex = Index
+
+/** Indexes the shared schemas of contexts. Contexts that share the same schemas have one index. */
+export class SharedIndexes {
+  /** Keyed by the last schema of a context, which few other contexts have in common. */
+  readonly #known = new Map<unknown, { schemas: readonly unknown[], index: SharedIndex }>()
+
+  of (context: { getSchemas (): Readonly<Record<string, unknown>> }): SharedIndex {
+    const schemas = Object.values(context.getSchemas())
+    const known = this.#known.get(schemas.at(-1))
+    const isSame = known?.schemas.length === schemas.length &&
+      schemas.every((schema, i) => schema === known.schemas[i])
+    if (isSame) return known.index
+    const index = indexShared(schemas)
+    this.#known.set(schemas.at(-1), { schemas, index })
+    return index
+  }
+}
+
+function indexShared (schemas: readonly unknown[]): SharedIndex {
+  const own = new Map<string, Located>()
+  const index: Index = { own, shared: undefined }
+  for (const schema of schemas) {
+    if (isObject(schema)) collect(schema, { schema, base: ROOT, index }, own)
+  }
+  return index
+}
+
+/** Locates a route's schema, whose references may resolve to shared schemas. */
+export function locate (schema: SchemaObject, shared: Index): Located {
+  const own = new Map<string, Located>()
+  // A schema without an id needs its own base: ROOT belongs to the shared schemas.
+  const base = `${ROOT}?`
+  const located = { schema, base, index: { own, shared: shared.own } }
+  own.set(base, located)
+  collect(schema, located, own)
+  return located
+}
+
+/** Follows references until it finds a schema that is not only a reference. */
+export function dereference (located: Located): Located {
+  let current = enter(located.schema, located)
+  for (const seen = new Set<SchemaObject>(); !seen.has(current.schema);) {
+    const ref = refOf(current.schema)
+    if (ref === undefined || !isOnlyReference(current.schema)) break
+    seen.add(current.schema)
+    current = resolve(ref, current) ?? current
+  }
+  return current
+}
+
+/** For a schema with a `$ref`: true when no other keyword adds to its meaning. */
+export function isOnlyReference (schema: SchemaObject): boolean {
+  return Object.keys(schema).every((key) => ANNOTATIONS.has(key))
+}
+
+/** Locates a schema that is nested in a located one. */
+export function enter (schema: SchemaObject, { base, index }: Located): Located {
+  return { schema, base: hasId(schema) ? toUri(schema['$id'] as string, base)[0] : base, index }
+}
+
+/** Returns the target of a reference, or undefined if it is unknown. */
+export function resolve (ref: string, { base, index }: Located): Located | undefined {
+  const [uri, fragment] = toUri(ref, base)
+  const anchored = find(`${uri}#${fragment}`, index)
+  if (anchored !== undefined) return anchored
+  let located = find(uri, index)
+  for (const part of fragment.split('/').slice(1)) {
+    const key = decodeURIComponent(part).replaceAll('~1', '/').replaceAll('~0', '~')
+    const found = located?.schema[key]
+    const child = typeof found === 'boolean' ? toObject(found) : found
+    located = located && typeof child === 'object' && child !== null
+      ? enter(child as SchemaObject, located)
+      : undefined
+  }
+  const isUnknownAnchor = fragment !== '' && !fragment.startsWith('/')
+  return isUnknownAnchor ? undefined : located
+}
+
+function find (uri: string, { own, shared }: Index): Located | undefined {
+  return own.get(uri) ?? shared?.get(uri)
+}
+
+/** Adds every `$id` and anchor in a schema to `found`. */
+function collect (schema: SchemaObject, parent: Located, found: Map<string, Located>): void {
+  const located = enter(schema, parent)
+  if (hasId(schema)) found.set(located.base, located)
+  for (const keyword of ['$anchor', '$dynamicAnchor', '$id']) {
+    const anchor = schema[keyword]
+    if (typeof anchor !== 'string' || (keyword === '$id' && !anchor.startsWith('#'))) continue
+    found.set(`${located.base}#${anchor.replace('#', '')}`, located)
+  }
+  forEachChild(schema, (child) => collect(child, located, found))
+}
+
+/** An `$id` that begins with `#` is an anchor (draft 06). */
+export function hasId ({ $id }: SchemaObject): boolean {
+  return typeof $id === 'string' && !$id.startsWith('#') && $id !== ''
+}
+
+export function refOf ({ $ref, $dynamicRef, $recursiveRef }: SchemaObject): string | undefined {
+  const ref = $ref ?? $dynamicRef ?? $recursiveRef
+  return typeof ref === 'string' ? ref : undefined
+}
+
+function toUri (id: string, base: string): [uri: string, fragment: string] {
+  // A URN cannot be the base of a relative URL. Such an id is then used as it is written.
+  const absolute = URL.canParse(id, base) ? new URL(id, base).href : id
+  const whole = id.startsWith('#') ? base + id : absolute
+  const [uri = '', fragment = ''] = whole.split('#')
+  return [uri, fragment]
+}
