@@ -64,6 +64,7 @@ type Marked = PresenceEntry & { readonly first?: boolean, readonly last?: boolea
 export function markEntry<Entry extends Marked> (
   entry: Entry, field: 'first' | 'last', isMarked: boolean
 ): Entry {
+  hasMarkedEntries = true
   const toJSON = { value: marksToJson }
   return Object.freeze(
     Object.defineProperties({ ...entry }, { [field]: { value: isMarked }, toJSON })
@@ -71,7 +72,60 @@ export function markEntry<Entry extends Marked> (
 }
 
 function marksToJson (this: Marked): Marked {
-  return { ...this, first: this.first, last: this.last } as Marked
+  const { first, last } = this
+  return { ...this, ...first !== undefined && { first }, ...last !== undefined && { last } }
+}
+
+/** Lets a process that never uses presence skip the search of `exposeMarks`. */
+let hasMarkedEntries = false
+
+/**
+ * Returns a message in which `first` and `last` of every presence entry are enumerable, for codecs
+ * such as MessagePack that do not call `toJSON`. It searches arrays, plain objects, maps and sets,
+ * and copies only those that lead to an entry.
+ */
+export function exposeMarks (message: unknown): unknown {
+  if (!hasMarkedEntries || !isSearchable(message)) return message
+  return exposeMarksIn(message, new Map())
+}
+
+/** `visited` holds the result for each object, which also ends the search at a cycle. */
+function exposeMarksIn (value: object, visited: Map<object, object>): object {
+  if ((value as { toJSON?: unknown }).toJSON === marksToJson) {
+    return marksToJson.call(value as Marked)
+  }
+  const known = visited.get(value)
+  if (known !== undefined) return known
+  visited.set(value, value)
+  const isCollection = value instanceof Map || value instanceof Set
+  const items: unknown[] = isCollection ? [...value] : Object.values(value)
+  let isChanged = false
+  for (let i = 0; i < items.length; i++) {
+    const item = items[i]
+    if (!isSearchable(item)) continue
+    items[i] = exposeMarksIn(item, visited)
+    isChanged ||= items[i] !== item
+  }
+  const result = isChanged ? withItems(value, items) : value
+  visited.set(value, result)
+  return result
+}
+
+/** Instances of other classes are left alone, because a copy would lose their private fields. */
+function isSearchable (value: unknown): value is object {
+  if (typeof value !== 'object' || value === null) return false
+  if (Array.isArray(value)) return true
+  const prototype: unknown = Object.getPrototypeOf(value)
+  return prototype === Object.prototype || prototype === null ||
+    prototype === Map.prototype || prototype === Set.prototype
+}
+
+function withItems (original: object, items: unknown[]): object {
+  if (original instanceof Map) return new Map(items as Array<[unknown, unknown]>)
+  if (original instanceof Set) return new Set(items)
+  const copy = Object.fromEntries(Object.keys(original).map((key, i) => [key, items[i]]))
+  // Assigned by index, because `items` skips the holes of an array.
+  return Array.isArray(original) ? Object.assign([...original as unknown[]], copy) : copy
 }
 
 /**

@@ -3,6 +3,7 @@ import type { AnyCodec } from '../../wire/codec.ts'
 import { MAX_CONTROL_BYTES, PingFrame, toBytes, type OutgoingFrame } from '../../wire/frame.ts'
 import { FST_WEBSOCK_UNSENDABLE } from '../errors.ts'
 import { messageOf } from '../foreign-value.ts'
+import { exposeMarks } from '../handler/events.ts'
 import { rejectPromise } from './check.ts'
 import type { MessageCompilers } from './compilers.ts'
 import { buildSerialize } from './serialize.ts'
@@ -77,7 +78,7 @@ export function buildEncodeWith (
   return (message, field) => {
     // Compiled on first use, because few routes need it.
     strip ??= schema instanceof TypeToken ? (same) => same : buildStrip(schema, compilers)
-    const stripped = strip(message) as object
+    const stripped = strip(exposeMarks(message)) as object
     const finish: FinishFrame = (value) =>
       encodeAsIs(value === undefined ? stripped : { ...stripped, [field]: value })
     // A trial run: if the codec rejects the message, throw in the first step.
@@ -133,10 +134,12 @@ function toRawFrame (message: unknown): OutgoingFrame {
 function buildEncodePayload (
   schema: object, { codec, json, compilers }: EncodeOptions
 ): (message: unknown) => string | Uint8Array {
-  if (schema instanceof TypeToken) return codec.encode
+  if (schema instanceof TypeToken) {
+    return json ? codec.encode : (message) => codec.encode(exposeMarks(message))
+  }
   if (json) return buildSerialize(schema, compilers)
   const strip = buildStrip(schema, compilers)
-  return (message) => codec.encode(strip(message))
+  return (message) => codec.encode(strip(exposeMarks(message)))
 }
 
 /**
