@@ -130,7 +130,9 @@ void t.test('an info with a date matches the schema of its JSON', async (t) => {
   const sent = [{ at: new Date(0) }, new Deadline()]
   for (const info of sent) nodes[0].app.websock.publish('topic', info)
   await until(() => infos.every((seen) => seen.length === 2), 'both infos on both nodes')
-  t.strictSame(infos, [sent, sent])
+  t.strictSame(infos[0], sent)
+  // The class of an instance does not cross nodes, but its properties and getters do.
+  t.strictSame(infos[1]?.map((info) => ({ ...info as object })), sent.map(({ at }) => ({ at })))
   t.equal((infos[1]?.[1] as Deadline).year, 1970)
 })
 
