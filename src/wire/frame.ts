@@ -1,24 +1,24 @@
 /**
- * A complete data message as it was received. A route without a `receive` schema receives such
- * messages, and a route without a `send` schema may send them.
+ * A complete text or binary message, not decoded. A route without a `receive` schema receives
+ * messages in this form, and a route without a `send` schema may send them.
  */
 export type RawMessage =
   | { readonly opcode: 'text', readonly data: string }
   | { readonly opcode: 'binary', readonly data: Uint8Array }
 
 /**
- * A ping or pong from the peer (RFC 6455 §5.5.2, §5.5.3). `data` has 0 to 125 bytes and is never
- * null.
+ * A ping or pong received from the peer (RFC 6455 §5.5.2, §5.5.3). `data` holds 0 to 125 bytes and
+ * is never null.
  */
 export interface ControlFrame {
   readonly opcode: 'ping' | 'pong'
   readonly data: Uint8Array
 }
 
-/** A frame to send. */
+/** An encoded message or a ping, ready to be sent. */
 export type OutgoingFrame = RawMessage | PingFrame
 
-/** Maximum payload of a control frame (RFC 6455 §5.5). */
+/** The maximum payload size of a control frame (RFC 6455 §5.5). */
 export const MAX_CONTROL_BYTES = 125
 
 /** A ping to send. Created by {@link pingFrame}. */
@@ -29,22 +29,28 @@ export class PingFrame {
 }
 
 /**
- * Builds a ping to push or send like a message: `ws.push(pingFrame('are you there'))`.
+ * Builds a ping that can be passed to `ws.push` or `ws.send` like a message. The peer responds with
+ * a pong that has the same payload, which `handleControl` receives.
  *
- * `data`: a string, a buffer or a view of one, of 0 to 125 bytes (RFC 6455 §5.5). A callback that
- * pushes a longer ping fails. `handleControl` receives the answer: a pong with the same bytes.
+ * @param data - The payload: a string, a buffer or a view, of at most 125 bytes (RFC 6455 §5.5).
+ *   Sending a longer ping fails the callback.
+ * @example
+ * return ws.push(pingFrame(String(Date.now())))
  */
 export function pingFrame (data: string | ArrayBufferView | ArrayBufferLike = ''): PingFrame {
   return new PingFrame(toBytes(data))
 }
 
-/** Converts data to bytes. Other values are returned unchanged, and refused when they are sent. */
+/**
+ * Returns a Uint8Array over a buffer or view, without copying. Strings and invalid values are
+ * returned unchanged; invalid values are rejected when they are sent.
+ */
 export function toBytes (
   data: string | ArrayBufferView | ArrayBufferLike
 ): string | Uint8Array {
   if (typeof data === 'string' || data instanceof Uint8Array) return data
   if (ArrayBuffer.isView(data)) return new Uint8Array(data.buffer, data.byteOffset, data.byteLength)
-  // Checked by the tag, because a buffer of another realm is no `instanceof` this realm's class.
+  // `instanceof` fails for a buffer from another realm, such as a `vm` context or an iframe.
   const isBuffer = /^\[object (Shared)?ArrayBuffer\]$/.test(Object.prototype.toString.call(data))
   return isBuffer ? new Uint8Array(data) : data as never
 }

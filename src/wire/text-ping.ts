@@ -1,6 +1,6 @@
 /**
- * A text message that is a ping, for clients in browsers, which cannot send ping frames. The server
- * answers with the same text. A control character without a meaning (ISO 6429), so that no message
- * of an application consists of it.
+ * A text message that acts as a ping, because browsers cannot send ping frames. The server responds
+ * with the same text. U+0080 is a control character that ISO 6429 leaves unassigned, so it does not
+ * collide with application messages.
  */
 export const TEXT_PING = '\x80'

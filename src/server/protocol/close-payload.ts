@@ -3,19 +3,19 @@ import { closeCodes, isSendableCode } from '../../wire/close-codes.ts'
 
 /** The content of a close frame. */
 export interface Closing {
-  /** 1005: the frame had no code. */
+  /** The close code, or 1005 if the frame had none. */
   readonly code: number
   readonly reason: string
 }
 
-/** The problem of an invalid close frame, and the close code to answer with. */
+/** Describes why a close frame is invalid, and which close code to respond with. */
 export class InvalidClosing {
   constructor (readonly code: number, readonly problem: string) {}
 }
 
 /**
- * Reads the payload of a close frame (RFC 6455 §5.5.1, §7.4). The frame parser has refused
- * payloads of one byte.
+ * Parses the payload of a close frame (RFC 6455 §5.5.1, §7.4). The frame parser has already
+ * rejected one-byte payloads.
  */
 export function readClosePayload (payload: Buffer): Closing | InvalidClosing {
   if (payload.length === 0) return { code: closeCodes.noCode, reason: '' }
@@ -29,7 +29,7 @@ export function readClosePayload (payload: Buffer): Closing | InvalidClosing {
   return { code, reason: payload.toString('utf8', 2) }
 }
 
-/** Builds the payload of a close frame. The reason is at most 123 bytes of UTF-8. */
+/** Builds the payload of a close frame. The reason must be at most 123 bytes of UTF-8. */
 export function buildClosePayload (code: number, reason: string): Buffer {
   const payload = Buffer.allocUnsafe(2 + Buffer.byteLength(reason))
   payload.writeUInt16BE(code)

@@ -17,26 +17,25 @@ export interface DeflateAgreement {
 
 /** How the messages of one connection are compressed. */
 export interface Deflate extends DeflateAgreement {
-  /** The minimum size of a compressed message in bytes. */
+  /** Messages smaller than this many bytes are sent uncompressed. */
   readonly threshold: number
 }
 
-/** The end of a compressed message, which is removed before sending (RFC 7692 §7.2.1). */
+/** The bytes that end every zlib flush. The sender strips them (RFC 7692 §7.2.1). */
 const TAIL = Buffer.from([0, 0, 0xff, 0xff])
 
 /** Matches a token (RFC 9110 §5.6.2). */
 export const TOKEN = /[!#$%&'*+\-.^_`|~0-9A-Za-z]+/.source
-/** Matches an extension or a parameter. The value is a token, quoted or not (RFC 6455 §9.1). */
+/** Matches `name` or `name=value` (RFC 6455 §9.1), and captures name, quote and value. */
 const PARAMETER = new RegExp(
   `^[\\t ]*(${TOKEN})[\\t ]*(?:=[\\t ]*("?)(${TOKEN})\\2[\\t ]*)?$`
 )
 
-type Parameters = ReadonlyMap<string, string | undefined>
+type OfferParameters = ReadonlyMap<string, string | undefined>
 
 /**
- * Answers a Sec-WebSocket-Extensions header: accepts the first acceptable offer of
- * permessage-deflate. `undefined`: there is none. `malformed`: the header is not a list of
- * extensions.
+ * Picks the first acceptable permessage-deflate offer in a Sec-WebSocket-Extensions header. Returns
+ * undefined if there is none, or `malformed` if the header is not a list of extensions.
  */
 export function negotiateDeflate (
   header: string | undefined
@@ -53,9 +52,11 @@ export function negotiateDeflate (
   return agreement
 }
 
-/** Accepts one offer. Undefined for an offer that a server must decline (RFC 7692 §5.1, §7.1). */
+/** Accepts an offer, or returns undefined if it must be declined (RFC 7692 §5.1, §7.1). */
 function acceptOffer (parts: readonly RegExpExecArray[]): DeflateAgreement | undefined {
-  const parameters: Parameters = new Map(parts.map((part) => [part[1] as string, part[3]]))
+  const parameters: OfferParameters =
+    new Map(parts.map(([, name, , value]) => [name as string, value]))
+  // A parameter must not appear twice.
   if (parameters.size < parts.length) return undefined
   for (const [name, value] of parameters) if (!isValidParameter(name, value)) return undefined
   const windowBits = Number(parameters.get('server_max_window_bits') ?? 15)
@@ -83,7 +84,7 @@ function isWindowBits (value: string | undefined): boolean {
   return value !== undefined && /^([89]|1[0-5])$/.test(value)
 }
 
-/** The maximum size of a compressed message of this many bytes: the bound of zlib. */
+/** Returns the worst-case compressed size of a message, following zlib's `deflateBound`. */
 export function maxDeflatedBytes (bytes: number): number {
   return bytes + (bytes >>> 12) + (bytes >>> 14) + 16
 }
@@ -95,14 +96,15 @@ export function deflateMessage (data: string | Uint8Array, windowBits: number): 
 }
 
 /**
- * Inflates one message. Uses at most `maxBytes` plus one chunk of zlib for the result.
+ * Decompresses one message. It allocates at most `maxBytes` plus one zlib chunk for the result,
+ * which defuses decompression bombs.
  *
- * zlib stops at a block that is marked as the last one. Behind it a sender adds one zero byte (RFC
- * 7692 §7.2.3.4); other bytes are invalid.
+ * zlib stops at a block that is marked as final. A sender may add one zero byte after it (RFC 7692
+ * §7.2.3.4). Any other trailing bytes make the message invalid, instead of being dropped.
  */
 export function inflateMessage (payload: Buffer, maxBytes: number): Buffer | 'too big' | 'invalid' {
   try {
-    // The declared type is wrong for `info`.
+    // With `info: true`, zlib also returns its engine, which Node's type declarations omit.
     const { buffer, engine } = inflateRawSync(Buffer.concat([payload, TAIL]), {
       finishFlush: constants.Z_SYNC_FLUSH,
       maxOutputLength: maxBytes,

@@ -8,13 +8,13 @@ export const OPCODES = {
   pong: 10
 } as const
 
-/** FIN: this frame is the last of its message. */
+/** The bit that marks the last frame of a message. */
 export const FIN = 0x80
 
-/** RSV1 on the first frame of a message: the message is compressed (RFC 7692 §6). */
+/** The bit that marks a compressed message, on its first frame (RFC 7692 §6). */
 export const RSV1 = 0x40
 
-/** First byte of an unfragmented frame: FIN and the opcode. */
+/** The first header byte of an unfragmented frame of each type: FIN and the opcode. */
 export const FIRST_BYTES = {
   text: FIN | OPCODES.text,
   binary: FIN | OPCODES.binary,
@@ -23,7 +23,7 @@ export const FIRST_BYTES = {
   pong: FIN | OPCODES.pong
 } as const
 
-/** The longest header of a server's frame: two bytes, and eight of extended length. */
+/** The size of the longest unmasked header: two bytes plus a 64-bit length. */
 export const MAX_HEADER_BYTES = 10
 
 /** Returns the length of the header of an unmasked frame with a payload of this length. */
@@ -32,7 +32,7 @@ export function headerLength (payloadLength: number): number {
   return payloadLength < 65536 ? 4 : MAX_HEADER_BYTES
 }
 
-/** Writes the header of an unmasked frame (RFC 6455 §5.2). Returns the position of the payload. */
+/** Writes the header of an unmasked frame (RFC 6455 §5.2). Returns the offset of the payload. */
 export function writeHeader (bytes: Buffer, at: number, firstByte: number, length: number): number {
   bytes[at] = firstByte
   if (length < 126) {

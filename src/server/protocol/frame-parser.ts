@@ -1,5 +1,6 @@
 import { constants, isAscii, isUtf8 } from 'node:buffer'
 import { closeCodes } from '../../wire/close-codes.ts'
+import { MAX_CONTROL_BYTES } from '../../wire/frame.ts'
 import { InvalidClosing, readClosePayload } from './close-payload.ts'
 import { inflateMessage, maxDeflatedBytes } from './deflate.ts'
 import { FIN, OPCODES, RSV1 } from './frame-header.ts'
@@ -8,29 +9,24 @@ import { readAscii } from './short-text.ts'
 import { checkUnfinishedText } from './unfinished-text.ts'
 import { unmask, unmaskRest } from './unmask.ts'
 
-/** Receives the content that a {@link FrameParser} reads. No method may throw. */
+/** Receives what a {@link FrameParser} has parsed. No method may throw. */
 export interface FrameSink {
   readonly limits: { readonly maxMessageBytes: number }
-  /** permessage-deflate was negotiated. */
+  /** True if permessage-deflate was negotiated. */
   readonly inflates: boolean
-  /** True when `count` must be called. */
+  /** True if the connection has a rate limit, and so needs calls to `count`. */
   readonly metered: boolean
-  /** Counts complete frames and payload bytes, including those of unfinished frames. */
+  /** Counts complete frames and payload bytes. The bytes of partial frames count as they arrive. */
   count (frames: number, bytes: number): void
-  /** A complete text message. `bytes`: its length in UTF-8. */
+  /** A complete text message. `bytes` is its length in UTF-8. */
   receiveText (text: string, bytes: number): void
   /** A complete binary message. `data` may be a view into the chunk. */
   receiveBinary (data: Buffer): void
   /** A ping or pong. `data` is a view into the chunk. */
   receiveControl (opcode: 'ping' | 'pong', data: Buffer): void
-  /**
-   * The peer's close frame. Nothing after it is parsed. `code` is 1005 for a frame without a code.
-   */
+  /** The peer's close frame, after which parsing stops. `code` is 1005 if the frame has none. */
   receiveClose (code: number, reason: string, payload: Buffer): void
-  /**
-   * The peer has violated the protocol. Nothing after that is parsed. `code`: the close code to
-   * send.
-   */
+  /** A protocol violation, after which parsing stops. `code` is the close code to send. */
   fail (code: number, problem: string): void
 }
 
@@ -39,39 +35,56 @@ interface FragmentedMessage {
   readonly opcode: number
   readonly isCompressed: boolean
   readonly fragments: GrowingBuffer
+  /** The number of fragments so far. */
   count: number
-  /** Length of the text that was checked already. */
+  /** How many bytes of `fragments` have been validated as UTF-8. */
   checked: number
 }
 
-const NOTHING = Buffer.alloc(0)
+const EMPTY = Buffer.alloc(0)
+
+// The fields of the first two header bytes (RFC 6455 §5.2), besides FIN and RSV1.
+const RSV2_AND_RSV3 = 0x30
+const OPCODE_BITS = 0x0f
+/** Set in the opcode of every control frame. */
+const CONTROL_BIT = 0x08
+const MASK_BIT = 0x80
+const LENGTH_BITS = 0x7f
+
+/** The first byte of an unfragmented, uncompressed message. */
+const WHOLE_TEXT = FIN | OPCODES.text
+const WHOLE_BINARY = FIN | OPCODES.binary
 
 /**
- * The limit of fragments per message: as many as a message of `maxMessageBytes` has with fragments
- * of this size, but at least MIN_MAX_FRAGMENTS. One more closes the connection with 1008.
+ * A message may have `maxMessageBytes / MIN_FRAGMENT_BYTES` fragments, but at least
+ * MIN_MAX_FRAGMENTS. More close the connection with 1008: empty fragments never reach the size
+ * limit, so a message could otherwise go on forever.
  */
 const MIN_FRAGMENT_BYTES = 64
 const MIN_MAX_FRAGMENTS = 16_384
 
-/** The bytes that a string of V8 can hold: 512 MiB, less than the maximum of maxMessageBytes. */
+/** V8's limit on strings is 512 MiB, which is below the highest allowed `maxMessageBytes`. */
 const MAX_TEXT_BYTES = constants.MAX_STRING_LENGTH
 
 /**
- * Parses the frames of a client (RFC 6455 §5) from chunks of any size.
+ * An incremental parser for the frames that a client sends (RFC 6455 §5).
  *
- * A frame that lies completely in one chunk is not copied. Unfinished frames and messages take at
- * most twice the memory of the bytes received.
+ * A frame that lies within one chunk is unmasked in place and not copied. A frame that spans chunks
+ * is collected in `#partialFrame`, and the fragments of a message in `#message`. Memory grows with
+ * the bytes that have arrived, never with the length that a header announces.
+ *
+ * Text is validated as it arrives, so invalid UTF-8 fails before the message is complete.
  */
 export class FrameParser {
   readonly #sink: FrameSink
   #stopped = false
-  /** An unfinished frame, from its first byte on. */
-  #frame: GrowingBuffer | undefined
-  /** Length of that frame, as far as the received part of its header tells it. */
-  #frameBytes = 0
-  /** Bytes of that frame that have been counted already. */
-  #counted = 0
-  /** Positions in that frame, if it is text, up to which it is unmasked and checked. 0: none. */
+  /** The bytes of a frame that spans chunks, including its header. */
+  #partialFrame: GrowingBuffer | undefined
+  /** The size of the partial frame, or of its header while the length is still unknown. */
+  #expectedBytes = 0
+  /** The bytes of the partial frame that were already passed to `count`. */
+  #countedBytes = 0
+  /** The offsets up to which a partial text frame is unmasked and validated. 0 means not yet. */
   #unmaskedTo = 0
   #checkedTo = 0
   #message: FragmentedMessage | undefined
@@ -80,78 +93,86 @@ export class FrameParser {
     this.#sink = sink
   }
 
-  /** True when nothing more is parsed: the peer has sent a close frame or violated the protocol. */
+  /** True after a close frame, a protocol violation or a call to `stop`. */
   get stopped (): boolean { return this.#stopped }
 
-  /** True while a message or a frame has begun, and not ended. */
-  get isAmidMessage (): boolean { return this.#frame !== undefined || this.#message !== undefined }
+  /** True while a frame or a fragmented message has arrived only in part. */
+  get hasPartialMessage (): boolean {
+    return this.#partialFrame !== undefined || this.#message !== undefined
+  }
 
   stop (): void {
     this.#stopped = true
-    this.#frame = undefined
+    this.#partialFrame = undefined
     this.#message = undefined
   }
 
-  /** Parses a chunk. A method of the sink must not call it. */
+  /** Parses a chunk, and modifies it by unmasking. Must not be called from a method of the sink. */
   push (chunk: Buffer): void {
-    const from = this.#frame === undefined ? 0 : this.#finishFrame(this.#frame, chunk)
-    if (this.#frame === undefined && !this.#stopped) {
+    const partial = this.#partialFrame
+    const from = partial === undefined ? 0 : this.#continuePartialFrame(partial, chunk)
+    if (this.#partialFrame === undefined && !this.#stopped) {
       const at = this.#readFrames(chunk, from)
-      if (at < chunk.length && !this.#stopped) this.#keep(chunk, at)
+      if (at < chunk.length && !this.#stopped) this.#startPartialFrame(chunk, at)
     }
-    if (this.#frame !== undefined) this.#readAhead(this.#frame.view())
+    if (this.#partialFrame !== undefined) this.#validatePartialText(this.#partialFrame.view())
   }
 
-  /** Reads all complete frames. Returns the position of the first incomplete one. */
+  /** Parses all complete frames. Returns the offset of the first incomplete one. */
   #readFrames (bytes: Buffer, from: number): number {
     let at = from
     while (bytes.length - at >= 2 && !this.#stopped) {
       const first = bytes[at] as number
       const second = bytes[at + 1] as number
-      const isPlain =
-        (first === 0x81 || first === 0x82) && second >= 0x80 && this.#message === undefined
-      if (!isPlain && !this.#checkHeader(first, second)) return bytes.length
-      let length = second & 0x7f
+      // The common case, a masked frame that is a whole message, needs no further header checks.
+      const isSimple = (first === WHOLE_TEXT || first === WHOLE_BINARY) &&
+        second >= MASK_BIT && this.#message === undefined
+      if (!isSimple && !this.#checkHeader(first, second)) return bytes.length
+      let length = second & LENGTH_BITS
+      // Two header bytes and the four-byte masking key. A length of 126 or 127 announces an
+      // extended length of two or eight bytes between them.
       let payloadAt = at + 6
       if (length >= 126) {
         const width = length === 126 ? 2 : 8
         payloadAt += width
         if (bytes.length < at + 2 + width) {
-          this.#frameBytes = 2 + width
+          this.#expectedBytes = 2 + width
           return at
         }
         length = width === 2 ? bytes.readUInt16BE(at + 2) : readLength(bytes, at + 2)
       }
-      const isChecked = isPlain ? length > this.#maxBytesOf(first & 0x0f) : (first & 0x08) === 0
-      if (isChecked && !this.#checkLength(first, length)) return bytes.length
+      const needsLengthCheck = isSimple
+        ? length > this.#maxBytesOf(first & OPCODE_BITS)
+        : (first & CONTROL_BIT) === 0
+      if (needsLengthCheck && !this.#checkLength(first, length)) return bytes.length
       const end = payloadAt + length
       if (end > bytes.length) {
-        this.#frameBytes = end - at
+        this.#expectedBytes = end - at
         return at
       }
-      this.#takeFrame(first, bytes, payloadAt, end)
+      this.#handleFrame(first, bytes, payloadAt, end)
       at = end
     }
-    if (bytes.length - at < 2) this.#frameBytes = 2
+    if (bytes.length - at < 2) this.#expectedBytes = 2
     return this.#stopped ? bytes.length : at
   }
 
-  #keep (chunk: Buffer, from: number): void {
-    this.#frame = new GrowingBuffer()
-    this.#append(this.#frame, chunk, from, chunk.length)
+  #startPartialFrame (chunk: Buffer, from: number): void {
+    this.#partialFrame = new GrowingBuffer()
+    this.#append(this.#partialFrame, chunk, from, chunk.length)
   }
 
-  /** Adds the chunk's part of the unfinished frame. Returns the position of the next frame. */
-  #finishFrame (frame: GrowingBuffer, chunk: Buffer): number {
+  /** Moves bytes from the chunk to the partial frame. Returns the offset of the next frame. */
+  #continuePartialFrame (frame: GrowingBuffer, chunk: Buffer): number {
     let at = 0
     while (at < chunk.length && !this.#stopped) {
-      const end = Math.min(chunk.length, at + this.#frameBytes - frame.length)
+      const end = Math.min(chunk.length, at + this.#expectedBytes - frame.length)
       this.#append(frame, chunk, at, end)
       at = end
-      if (frame.length < this.#frameBytes) break
-      // Either the frame is complete, or more of its header is known and `#frameBytes` grows.
+      if (frame.length < this.#expectedBytes) break
+      // Either the frame is complete, or more of its header is known and `#expectedBytes` grows.
       if (this.#readFrames(frame.view(), 0) === frame.length) {
-        this.#frame = undefined
+        this.#partialFrame = undefined
         break
       }
     }
@@ -159,47 +180,49 @@ export class FrameParser {
   }
 
   #append (frame: GrowingBuffer, chunk: Buffer, from: number, to: number): void {
-    frame.append(chunk, from, to, this.#frameBytes)
-    if (!this.#sink.metered || frame.length === this.#frameBytes) return
-    this.#counted += to - from
+    frame.append(chunk, from, to, this.#expectedBytes)
+    if (!this.#sink.metered || frame.length === this.#expectedBytes) return
+    this.#countedBytes += to - from
     this.#sink.count(0, to - from)
   }
 
-  /** Unmasks the received part of an unfinished frame if it is text, and checks it. */
-  #readAhead (frame: Buffer): void {
+  /** If the partial frame is uncompressed text, unmasks and validates its new bytes. */
+  #validatePartialText (frame: Buffer): void {
     const from = payloadStart(frame)
     const message = this.#message
-    const opcode = (frame[0] as number) & 0x0f
+    const opcode = (frame[0] as number) & OPCODE_BITS
     const isText = isDataOpcode(opcode)
       ? opcode === OPCODES.text && ((frame[0] as number) & RSV1) === 0
-      : opcode === OPCODES.continuation && message !== undefined && isPlainText(message)
+      : opcode === OPCODES.continuation && message !== undefined && isUncompressedText(message)
     if (!isText || frame.length <= from) return
     unmaskRest(frame, from, this.#unmaskedTo || from, frame.length)
     this.#unmaskedTo = frame.length
-    // The last character of the fragments before may continue here.
-    const before = this.#checkedTo === 0 && message !== undefined
+    // The previous fragment may have ended in the middle of a character.
+    const carried = this.#checkedTo === 0 && message !== undefined
       ? message.fragments.view().subarray(message.checked)
-      : NOTHING
+      : EMPTY
     const checkedTo = this.#checkedTo || from
     const rest = frame.subarray(checkedTo)
     const checked =
-      checkUnfinishedText(before.length === 0 ? rest : Buffer.concat([before, rest]))
+      checkUnfinishedText(carried.length === 0 ? rest : Buffer.concat([carried, rest]))
     if (checked === -1) this.#failText()
-    else if (checked >= before.length) this.#checkedTo = checkedTo + checked - before.length
+    else if (checked >= carried.length) this.#checkedTo = checkedTo + checked - carried.length
   }
 
-  /** Checks the first two bytes of a frame. Returns false after a failure. */
+  /**
+   * Validates the first two bytes of a frame. Fails the connection and returns false if invalid.
+   */
   #checkHeader (first: number, second: number): boolean {
-    const problem = this.#problemOf(first, second)
+    const problem = this.#findHeaderViolation(first, second)
     if (problem !== undefined) this.#fail(closeCodes.protocolError, problem)
     return problem === undefined
   }
 
-  #problemOf (first: number, second: number): string | undefined {
-    const opcode = first & 0x0f
-    if ((first & 0x30) !== 0) return 'RSV2 or RSV3 is set'
+  #findHeaderViolation (first: number, second: number): string | undefined {
+    const opcode = first & OPCODE_BITS
+    if ((first & RSV2_AND_RSV3) !== 0) return 'RSV2 or RSV3 is set'
     if ((first & RSV1) !== 0 && !(this.#sink.inflates && isDataOpcode(opcode))) return 'RSV1 is set'
-    if (second < 0x80) return 'a frame without a mask'
+    if (second < MASK_BIT) return 'a frame without a mask'
     if (isDataOpcode(opcode)) {
       return this.#message === undefined ? undefined : 'a message within a message'
     }
@@ -208,19 +231,20 @@ export class FrameParser {
     }
     if (opcode < OPCODES.close || opcode > OPCODES.pong) return `the opcode ${opcode}`
     if ((first & FIN) === 0) return 'a fragmented control frame'
-    if (opcode === OPCODES.close && second === 0x80 + 1) {
+    const length = second & LENGTH_BITS
+    if (opcode === OPCODES.close && length === 1) {
       return 'a close frame with one byte of payload'
     }
-    return second > 0x80 + 125 ? 'a control frame with more than 125 bytes' : undefined
+    return length > MAX_CONTROL_BYTES ? 'a control frame with more than 125 bytes' : undefined
   }
 
-  /** Checks the length of the message with this frame. Returns false after a failure. */
+  /** Fails the connection and returns false if this frame would make its message too large. */
   #checkLength (first: number, length: number): boolean {
     const { opcode, isCompressed } =
-      this.#message ?? { opcode: first & 0x0f, isCompressed: (first & RSV1) !== 0 }
+      this.#message ?? { opcode: first & OPCODE_BITS, isCompressed: (first & RSV1) !== 0 }
     const maxBytes = this.#maxBytesOf(opcode)
-    const most = isCompressed ? maxDeflatedBytes(maxBytes) : maxBytes
-    if ((this.#message?.fragments.length ?? 0) + length <= most) return true
+    const limit = isCompressed ? maxDeflatedBytes(maxBytes) : maxBytes
+    if ((this.#message?.fragments.length ?? 0) + length <= limit) return true
     this.#failTooBig(maxBytes)
     return false
   }
@@ -231,19 +255,19 @@ export class FrameParser {
     return opcode === OPCODES.text ? Math.min(maxMessageBytes, MAX_TEXT_BYTES) : maxMessageBytes
   }
 
-  #takeFrame (first: number, bytes: Buffer, from: number, to: number): void {
+  #handleFrame (first: number, bytes: Buffer, from: number, to: number): void {
     if (this.#sink.metered) {
-      this.#sink.count(1, Math.max(0, to - from - this.#counted))
-      this.#counted = 0
+      this.#sink.count(1, Math.max(0, to - from - this.#countedBytes))
+      this.#countedBytes = 0
     }
     const ascii =
       this.#unmaskedTo === 0 ? unmask(bytes, from, to) : this.#unmaskRest(bytes, from, to)
-    const opcode = first & 0x0f
-    if (opcode >= OPCODES.close) this.#takeControl(opcode, bytes.subarray(from, to))
+    const opcode = first & OPCODE_BITS
+    if (opcode >= OPCODES.close) this.#handleControl(opcode, bytes.subarray(from, to))
     else if ((first & FIN) === 0 || opcode === OPCODES.continuation) {
-      this.#takeFragment(first, bytes, from, to)
-    } else if (first === 0x82) this.#sink.receiveBinary(bytes.subarray(from, to))
-    else if (first === 0x81 && ascii) {
+      this.#handleFragment(first, bytes, from, to)
+    } else if (first === WHOLE_BINARY) this.#sink.receiveBinary(bytes.subarray(from, to))
+    else if (first === WHOLE_TEXT && ascii) {
       this.#sink.receiveText(readAscii(bytes, from, to), to - from)
     } else this.#deliver(opcode, (first & RSV1) !== 0, bytes.subarray(from, to))
   }
@@ -254,22 +278,22 @@ export class FrameParser {
     return isAscii(bytes.subarray(from, to))
   }
 
-  #takeFragment (first: number, bytes: Buffer, from: number, to: number): void {
+  #handleFragment (first: number, bytes: Buffer, from: number, to: number): void {
     const { maxMessageBytes } = this.#sink.limits
     const message = (this.#message ??= {
-      opcode: first & 0x0f,
+      opcode: first & OPCODE_BITS,
       isCompressed: (first & RSV1) !== 0,
       fragments: new GrowingBuffer(),
       count: 0,
       checked: 0
     })
     message.fragments.append(bytes, from, to, maxDeflatedBytes(maxMessageBytes))
-    const most = Math.max(MIN_MAX_FRAGMENTS, Math.ceil(maxMessageBytes / MIN_FRAGMENT_BYTES))
-    if (++message.count > most) {
-      return this.#fail(closeCodes.policyViolation, `a message of more than ${most} fragments`)
+    const limit = Math.max(MIN_MAX_FRAGMENTS, Math.ceil(maxMessageBytes / MIN_FRAGMENT_BYTES))
+    if (++message.count > limit) {
+      return this.#fail(closeCodes.policyViolation, `a message of more than ${limit} fragments`)
     }
     if ((first & FIN) === 0) {
-      if (isPlainText(message)) this.#checkFragments(message)
+      if (isUncompressedText(message)) this.#checkFragments(message)
       return
     }
     this.#message = undefined
@@ -282,7 +306,7 @@ export class FrameParser {
     else message.checked += checked
   }
 
-  #takeControl (opcode: number, payload: Buffer): void {
+  #handleControl (opcode: number, payload: Buffer): void {
     if (opcode !== OPCODES.close) {
       return this.#sink.receiveControl(opcode === OPCODES.ping ? 'ping' : 'pong', payload)
     }
@@ -321,13 +345,13 @@ export class FrameParser {
   }
 }
 
-function isPlainText ({ opcode, isCompressed }: FragmentedMessage): boolean {
+function isUncompressedText ({ opcode, isCompressed }: FragmentedMessage): boolean {
   return opcode === OPCODES.text && !isCompressed
 }
 
-/** Returns the position of a frame's payload: behind two bytes, an extended length and the mask. */
+/** Returns the offset of a frame's payload, after the header and the masking key. */
 function payloadStart (frame: Buffer): number {
-  const length = (frame[1] ?? 0) & 0x7f
+  const length = (frame[1] ?? 0) & LENGTH_BITS
   return 6 + (length < 126 ? 0 : length === 126 ? 2 : 8)
 }
 
@@ -335,10 +359,7 @@ function isDataOpcode (opcode: number): boolean {
   return opcode === OPCODES.text || opcode === OPCODES.binary
 }
 
-/**
- * Reads an extended length of eight bytes. Returns Infinity for numbers that a double cannot hold
- * exactly.
- */
+/** Reads a 64-bit length. Returns Infinity if it exceeds `Number.MAX_SAFE_INTEGER`. */
 function readLength (bytes: Buffer, at: number): number {
   const high = bytes.readUInt32BE(at)
   return high > 0x1fffff ? Infinity : high * 2 ** 32 + bytes.readUInt32BE(at + 4)

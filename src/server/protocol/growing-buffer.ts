@@ -1,17 +1,19 @@
 const MIN_CAPACITY = 1024
 
 /**
- * Collects bytes that arrive in pieces. Its memory is at most the larger of 1 KiB and twice the
- * bytes received, however small the pieces are.
+ * Accumulates bytes that arrive in pieces. However small the pieces are, it uses at most twice the
+ * bytes received, or 1 KiB if that is more.
  */
 export class GrowingBuffer {
   length = 0
   #bytes = Buffer.alloc(0)
 
-  /** Appends a copy of `source[from, to)`. `most`: the length that the buffer will never exceed. */
-  append (source: Buffer, from: number, to: number, most: number): void {
+  /** Appends a copy of `source[from, to)`. The buffer never grows beyond `maxLength`. */
+  append (source: Buffer, from: number, to: number, maxLength: number): void {
     const length = this.length + to - from
-    if (length > this.#bytes.length) this.#grow(Math.min(most, Math.max(MIN_CAPACITY, length * 2)))
+    if (length > this.#bytes.length) {
+      this.#grow(Math.min(maxLength, Math.max(MIN_CAPACITY, length * 2)))
+    }
     source.copy(this.#bytes, this.length, from, to)
     this.length = length
   }
@@ -22,7 +24,7 @@ export class GrowingBuffer {
   }
 
   #grow (capacity: number): void {
-    // Not from Node's pool: a kept slice would keep a pool of 8 KiB.
+    // Unpooled, because a retained view would keep Node's whole buffer pool alive.
     const bytes = Buffer.allocUnsafeSlow(capacity)
     this.#bytes.copy(bytes, 0, 0, this.length)
     this.#bytes = bytes

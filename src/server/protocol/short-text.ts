@@ -1,6 +1,6 @@
 /**
- * Undocumented methods of Node's Buffer, which `toString` and `write` call after checking their
- * arguments. For short texts those checks take as long as the work.
+ * Undocumented Buffer methods that `toString` and `write` call after validating their arguments.
+ * For short strings, that validation takes as long as the conversion itself.
  */
 interface UncheckedBuffer {
   latin1Slice? (from: number, to: number): string
@@ -9,14 +9,14 @@ interface UncheckedBuffer {
 
 const { latin1Slice, utf8Write } = Buffer.prototype as UncheckedBuffer
 
-/** Decodes bytes that are ASCII. */
+/** Decodes bytes that are known to be ASCII. */
 export function readAscii (bytes: Buffer, from: number, to: number): string {
   return latin1Slice === undefined
     ? bytes.toString('latin1', from, to)
     : latin1Slice.call(bytes, from, to)
 }
 
-/** Writes a text as UTF-8. The caller ensures that there is room. Returns the number of bytes. */
+/** Writes a string as UTF-8 and returns its byte length. The caller must ensure that it fits. */
 export function writeUtf8 (bytes: Buffer, text: string, at: number): number {
   return utf8Write === undefined ? bytes.write(text, at) : utf8Write.call(bytes, text, at)
 }

@@ -1,18 +1,23 @@
 import { isUtf8 } from 'node:buffer'
 
 /**
- * Checks the beginning of a text in UTF-8. Returns the length of its complete characters, at most
- * three bytes less than all, or -1 when no text begins with these bytes.
+ * Validates UTF-8 that may end in the middle of a character. Returns the byte length of the
+ * complete characters, or -1 if no further bytes could make the text valid.
  */
 export function checkUnfinishedText (bytes: Buffer): number {
   if (isUtf8(bytes)) return bytes.length
+  // Find the start of the last character. If it is incomplete, it has at most three bytes.
   let at = bytes.length - 1
   while (at > 0 && at > bytes.length - 3 && isContinuation(bytes[at] as number)) at--
-  return isBeginning(bytes.subarray(at)) && isUtf8(bytes.subarray(0, at)) ? at : -1
+  const isValid = isIncompleteCharacter(bytes.subarray(at)) && isUtf8(bytes.subarray(0, at))
+  return isValid ? at : -1
 }
 
-/** 80 and BF are the bounds of the next byte, except where only one of them is valid. */
-function isBeginning (character: Buffer): boolean {
+/**
+ * Returns true if one to three more bytes can complete the character. Continuation bytes range from
+ * 0x80 to 0xBF. Some lead bytes allow only part of that range, but always one of its ends.
+ */
+function isIncompleteCharacter (character: Buffer): boolean {
   return [0x80, 0xbf].some((next) => [1, 2, 3].some((missing) =>
     isUtf8(Buffer.concat([character, Buffer.alloc(missing, next)]))))
 }

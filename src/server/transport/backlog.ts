@@ -1,43 +1,54 @@
 import type { OutgoingFrame } from '../../wire/frame.ts'
 import { PreparedBatch } from './prepared-batch.ts'
 
-/** A frame belongs to a result, a prepared message is a broadcast or comes from `ws.send`. */
-export type WaitingMessage = OutgoingFrame | PreparedBatch
+/**
+ * An `OutgoingFrame` is part of a callback's result. A `PreparedBatch` is a broadcast or a message
+ * from `ws.send`. Neither refers to a caller's buffer.
+ */
+export type QueuedMessage = OutgoingFrame | PreparedBatch
 
-/** Memory of a waiting message or write besides its bytes: two buffers, two entries of a queue. */
-export const WAITING_OVERHEAD = 256
+/**
+ * The estimated memory of a queued message or write beyond its bytes: two buffer objects and two
+ * queue entries. Without it, many tiny messages would use far more memory than the limit.
+ */
+export const QUEUED_OVERHEAD_BYTES = 256
 
-/** Messages that are sent when the peer has taken those before them, in order. */
-export class WaitingMessages {
-  #messages: Array<WaitingMessage | undefined> = []
+/** The array is compacted once this many slots, and half of all slots, are unused. */
+const MIN_SLOTS_TO_COMPACT = 1024
+
+/** A FIFO queue of messages that a slow peer has no room for yet. */
+export class Backlog {
+  #messages: Array<QueuedMessage | undefined> = []
+  /** The index of the oldest message. Advancing it avoids the linear cost of `Array.shift`. */
   #head = 0
+  /** The total size of the queued messages. */
   bytes = 0
-  /** Bytes and overhead of the messages that do not belong to a result. */
-  costOfOthers = 0
+  /** The size plus overhead of the messages that are not part of a result. */
+  nonResultCost = 0
 
   get length (): number { return this.#messages.length - this.#head }
 
-  push (message: WaitingMessage): void {
+  push (message: QueuedMessage): void {
     this.#messages.push(message)
     this.#count(message, 1)
   }
 
-  shift (): WaitingMessage | undefined {
+  shift (): QueuedMessage | undefined {
     const message = this.#messages[this.#head]
     if (message === undefined) return undefined
     this.#messages[this.#head++] = undefined
     this.#count(message, -1)
-    if (this.#head >= 1024 && this.#head * 2 >= this.#messages.length) {
+    if (this.#head >= MIN_SLOTS_TO_COMPACT && this.#head * 2 >= this.#messages.length) {
       this.#messages = this.#messages.slice(this.#head)
       this.#head = 0
     }
     return message
   }
 
-  #count (message: WaitingMessage, sign: 1 | -1): void {
+  #count (message: QueuedMessage, sign: 1 | -1): void {
     const isPrepared = message instanceof PreparedBatch
     const bytes = isPrepared ? message.length : Buffer.byteLength(message.data)
     this.bytes += sign * bytes
-    if (isPrepared) this.costOfOthers += sign * (bytes + WAITING_OVERHEAD)
+    if (isPrepared) this.nonResultCost += sign * (bytes + QUEUED_OVERHEAD_BYTES)
   }
 }

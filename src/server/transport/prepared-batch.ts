@@ -1,34 +1,39 @@
 import type { EventLoop, TickTask } from '../event-loop.ts'
 
 /**
- * One frame or more: the same bytes for all receivers. They are joined once for all connections
- * that receive the same frames in one tick.
+ * An immutable sequence of encoded frames that many connections can share.
+ *
+ * When A and then B are broadcast to a room in one tick, every member's queue calls `A.append(B)`
+ * and gets the same object. The frames are therefore concatenated once, and all members write the
+ * same buffer.
  */
 export class PreparedBatch implements TickTask {
-  /** Bytes of all frames. */
+  /** The total size of the frames in bytes. */
   readonly length: number
-  /** Number of frames. */
+  /** The number of frames. */
   readonly count: number
   readonly #last: Buffer
-  readonly #before: PreparedBatch | undefined
+  readonly #previous: PreparedBatch | undefined
+  /** The concatenated frames, computed on first use. */
   #bytes: Buffer | undefined
+  /** Caches the latest result of `append`. */
   #next: PreparedBatch | undefined
 
-  /** `last`: the header and payload of the last frame. */
-  constructor (last: Buffer, before?: PreparedBatch) {
+  /** `last` is the header and payload of the final frame. */
+  constructor (last: Buffer, previous?: PreparedBatch) {
     this.#last = last
-    this.#before = before
-    this.#bytes = before === undefined ? last : undefined
-    this.length = (before?.length ?? 0) + last.length
-    this.count = (before?.count ?? 0) + 1
+    this.#previous = previous
+    this.#bytes = previous === undefined ? last : undefined
+    this.length = (previous?.length ?? 0) + last.length
+    this.count = (previous?.count ?? 0) + 1
   }
 
   /**
-   * Returns this batch with one more frame. Consecutive calls with the same frame return the same
-   * object.
+   * Returns a batch that extends this one by `frame`, which must be a batch of one frame.
+   * Consecutive calls with the same frame return the same object.
    */
-  and (frame: PreparedBatch, loop: EventLoop): PreparedBatch {
-    if (this.#next === undefined && this.#before === undefined) loop.atEndOfTick(this)
+  append (frame: PreparedBatch, loop: EventLoop): PreparedBatch {
+    if (this.#next === undefined && this.#previous === undefined) loop.atEndOfTick(this)
     if (this.#next === undefined || this.#next.#last !== frame.#last) {
       this.#next = new PreparedBatch(frame.#last, this)
     }
@@ -49,7 +54,7 @@ export class PreparedBatch implements TickTask {
 
   #parts (): Buffer[] {
     const parts = [this.#last]
-    for (let batch = this.#before; batch !== undefined; batch = batch.#before) {
+    for (let batch = this.#previous; batch !== undefined; batch = batch.#previous) {
       parts.push(batch.#last)
     }
     return parts.reverse()

@@ -3,11 +3,15 @@ import { FIRST_BYTES, headerLength, RSV1, writeHeader } from '../protocol/frame-
 import type { OutgoingFrame } from '../../wire/frame.ts'
 import { PreparedBatch } from './prepared-batch.ts'
 
-/** A message for many connections: encoded, framed and compressed once. */
+/**
+ * A message that is framed once, and compressed once per window size, however many connections
+ * receive it. The constructor copies the payload, so the caller may reuse its buffer.
+ */
 export class PreparedMessage {
   readonly #opcode: OutgoingFrame['opcode']
   readonly #payload: Buffer
   readonly #plain: PreparedBatch
+  /** The compressed frames, by zlib window size. */
   #deflated: Map<number, PreparedBatch> | undefined
 
   constructor ({ opcode, data }: OutgoingFrame) {
@@ -20,7 +24,7 @@ export class PreparedMessage {
     this.#plain = new PreparedBatch(bytes)
   }
 
-  /** Returns the frame for one connection. `deflate`: undefined without permessage-deflate. */
+  /** Returns the frame for a connection with these compression settings, if it has any. */
   frame (deflate: Deflate | undefined): PreparedBatch {
     if (deflate === undefined || this.#payload.length < deflate.threshold) return this.#plain
     // Control frames are never compressed (RFC 7692 §6.1).
@@ -40,9 +44,9 @@ export class PreparedMessage {
   }
 }
 
-/** Allocates a frame and writes its header. Returns its bytes and the position of the payload. */
+/** Allocates a frame and writes its header. Returns the frame and the offset of its payload. */
 function allocateFrame (firstByte: number, length: number): [bytes: Buffer, payloadAt: number] {
-  // Not from Node's pool: a slow reader would keep the whole pool.
+  // Unpooled, because a frame queued for a slow client would keep Node's whole buffer pool alive.
   const bytes = Buffer.allocUnsafeSlow(headerLength(length) + length)
   const payloadAt = writeHeader(bytes, 0, firstByte, length)
   return [bytes, payloadAt]

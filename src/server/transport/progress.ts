@@ -1,25 +1,25 @@
 import type { Duplex } from 'node:stream'
 import { TimeLimit, type EventLoop } from '../event-loop.ts'
 
-/** What sockets of Node know about the bytes that wait in them. Other streams have no handle. */
-interface Handle {
+/** The write counters on the internal handle of a `net.Socket`. Other streams have no handle. */
+interface SocketHandle {
   readonly bytesWritten?: number
   readonly writeQueueSize?: number
-  /** The handle of TCP below that of TLS. */
-  readonly _parent?: Handle
+  /** On a TLS socket, the underlying TCP handle. */
+  readonly _parent?: SocketHandle
 }
 
 /**
- * Returns the bytes that the peer has taken off a stream so far, or -1 when none wait for it.
- * `written`: all bytes written to the stream.
+ * Returns how many bytes have left the stream's write buffer so far, or -1 if that buffer is empty.
+ * Callers compare two readings to see whether a slow peer is making progress. `written` is the
+ * total that was written to the stream.
  *
- * Of a large write, a socket of Node tells how much has left only by its undocumented handle, which
- * its own `timeout` event uses, too. Linux lets a full socket write again when a third of its
- * buffer is free, so a slow peer behind a proxy takes up to 1.4 MB at a time.
+ * `writableLength` only drops when a whole write completes. Progress within one large write is
+ * visible only on the socket's undocumented handle, which Node's own `timeout` event also reads.
  */
 export function countTaken (stream: Duplex, written: number): number {
   if (stream.writableLength === 0) return -1
-  const handle = (stream as { _handle?: Handle | null })._handle
+  const handle = (stream as { _handle?: SocketHandle | null })._handle
   const { bytesWritten, writeQueueSize } = handle?._parent ?? handle ?? {}
   return bytesWritten === undefined || writeQueueSize === undefined
     ? written - stream.writableLength
@@ -27,45 +27,49 @@ export function countTaken (stream: Duplex, written: number): number {
 }
 
 /**
- * The longest time in which a peer takes nothing although it reads. Behind a proxy it takes up to
- * 1.4 MB at a time (`countTaken`): with 100 kB/s it needs 14 s.
+ * How long a peer that is still reading may show no progress.
+ *
+ * Linux reports a full socket as writable only when a third of its buffer is free. Behind a proxy,
+ * progress therefore comes in steps of up to 1.4 MB, which take 14 s at 100 kB/s.
  */
 export const SLOW_PEER_MS = 15_000
 
-/** What is sent to a peer. `bytesTaken`: see `countTaken`. */
-export interface Sending {
+/** A source of progress readings. See {@link countTaken}. */
+export interface SendProgress {
   readonly bytesTaken: number
 }
 
 /**
- * A time limit for a peer. It begins again for as long as the peer takes what waits for it, at most
- * until `mostMs` have passed.
+ * A timeout that restarts as long as the peer makes progress. It calls `onTimeout` after an
+ * interval of `ms` in which `bytesTaken` did not change, or after `maxMs` in total.
  */
 export class ProgressTimeout {
-  readonly #sending: Sending
+  readonly #progress: SendProgress
   readonly #loop: EventLoop
-  readonly #ms: number
-  readonly #until: number
-  readonly #task: () => void
+  readonly #intervalMs: number
+  readonly #deadline: number
+  readonly #onTimeout: () => void
   #limit: TimeLimit
 
-  constructor (sending: Sending, loop: EventLoop, ms: number, mostMs: number, task: () => void) {
-    this.#sending = sending
+  constructor (
+    progress: SendProgress, loop: EventLoop, ms: number, maxMs: number, onTimeout: () => void
+  ) {
+    this.#progress = progress
     this.#loop = loop
-    this.#ms = ms
-    this.#until = loop.now() + mostMs
-    this.#task = task
+    this.#intervalMs = ms
+    this.#deadline = loop.now() + maxMs
+    this.#onTimeout = onTimeout
     this.#limit = this.#start(ms)
   }
 
   stop (): void { this.#limit.stop() }
 
   #start (ms: number): TimeLimit {
-    const before = this.#sending.bytesTaken
+    const before = this.#progress.bytesTaken
     return new TimeLimit(this.#loop, ms, () => {
-      const leftMs = this.#until - this.#loop.now()
-      if (leftMs <= 0 || this.#sending.bytesTaken === before) this.#task()
-      else this.#limit = this.#start(Math.min(this.#ms, leftMs))
+      const remainingMs = this.#deadline - this.#loop.now()
+      if (remainingMs <= 0 || this.#progress.bytesTaken === before) this.#onTimeout()
+      else this.#limit = this.#start(Math.min(this.#intervalMs, remainingMs))
     })
   }
 }

@@ -2,53 +2,48 @@ import type { EventLoop } from '../event-loop.ts'
 import type { WriteBatcher } from './write-batcher.ts'
 
 /**
- * What happens to messages for a slow peer. `close`: the connection is closed with 1013. `drop`:
- * the message is dropped and counted. `wait`: the mailbox delivers nothing until the peer has
- * caught up.
+ * What happens to a message when more than `maxBufferedBytes` are already buffered for a client.
+ *
+ * - `close`: the connection is closed with code 1013.
+ * - `drop`: the message is dropped and counted in `ws.droppedMessages`.
+ * - `wait`: the message is queued, and no callback runs until the client has caught up.
  */
 export type SlowPeerPolicy = 'close' | 'drop' | 'wait'
 
 export interface SendQueueLimits {
   readonly maxBufferedBytes: number
   readonly slowPeer: SlowPeerPolicy
-  /** With `wait`: limits for broadcasts and messages of `ws.send` that wait for the peer. */
+  /** With `wait`, the mailbox limits also cap the queued broadcasts and `ws.send` messages. */
   readonly maxMailboxLength: number
   readonly maxMailboxBytes: number
 }
 
-/** Counters of all connections of a route. */
-export interface Traffic {
+/** Counters shared by all connections of a route. */
+export interface SendCounters {
   /** Messages and bytes that were written to the socket. */
   messagesSent: number
   bytesSent: number
   messagesDropped: number
 }
 
+/** What a send queue needs from its connection. */
 export interface SendQueueOwner {
   readonly limits: SendQueueLimits
-  readonly telemetry: Traffic
+  readonly telemetry: SendCounters
   readonly appIo: AppIo
-  /**
-   * With `slowPeer: 'close'`: more than `maxBufferedBytes` wait for the peer. May be called more
-   * than once.
-   */
+  /** Closes the connection under `slowPeer: 'close'`. May be called more than once. */
   closeSlowPeer (bufferedBytes: number): void
-  /**
-   * More than `maxBufferedBytes` wait for the peer. `peerHasCaughtUp` follows when at most half of
-   * that waits, or the connection closes.
-   */
+  /** Backpressure began: more than `maxBufferedBytes` are buffered. */
   peerIsSlow (): void
+  /** Backpressure ended: the buffer is at most half full again, or the connection is closing. */
   peerHasCaughtUp (): void
-  /**
-   * With `slowPeer: 'wait'`: a message was dropped, because the limits for waiting messages are
-   * reached.
-   */
+  /** A message was rejected under `slowPeer: 'wait'`, because the backlog is full. */
   messageRefused (): void
-  /** The peer sends pings but does not read the pongs: more than MAX_UNREAD_PONGS wait. */
+  /** The peer keeps sending pings without reading the pongs. See `MAX_UNREAD_PONGS`. */
   pongsUnread (): void
 }
 
-/** Objects that all connections of an app share for writing. */
+/** The I/O helpers that all connections of an app share. */
 export interface AppIo {
   readonly loop: EventLoop
   readonly batcher: WriteBatcher

@@ -9,27 +9,31 @@ import { PreparedBatch } from './prepared-batch.ts'
 import { PreparedMessage } from './prepared-message.ts'
 import { countTaken, ProgressTimeout, SLOW_PEER_MS } from './progress.ts'
 import type { SendQueueOwner } from './send-queue-owner.ts'
-import { WAITING_OVERHEAD, WaitingMessages, type WaitingMessage } from './waiting-messages.ts'
+import { QUEUED_OVERHEAD_BYTES, Backlog, type QueuedMessage } from './backlog.ts'
 import { MAX_BATCH_BYTES, type BatchWriter } from './write-batcher.ts'
 
-/** Limit of unread pongs, as in ws: 128 KiB of pongs of maximum size. */
+/** The limit on unsent pongs. As in ws, it allows 128 KiB of maximum-size pongs. */
 const MAX_UNREAD_PONGS = 1024
 
 /**
- * Everything that one connection sends, in order: results, broadcasts, pongs, the close frame.
+ * Orders everything that one connection sends, and applies backpressure.
  *
- * Bytes wait in one of two places: in the batch of their tick, and then in the socket. Broadcasts
- * are kept as references in `#broadcasts`; when another frame follows, they are copied in front of
- * it. There is room while at most `maxBufferedBytes` wait there. Without room `slowPeer` decides:
+ * A frame is first batched until the end of the tick, either in the shared `WriteBatcher` or, for a
+ * broadcast, by reference in `#broadcasts`. Then it is written to the socket. The queue has room
+ * while the socket buffers at most `maxBufferedBytes` and there is no `#backlog`. Without room, the
+ * `slowPeer` option decides:
  *
- * | `slowPeer` | a message of a result | another message       | the next letter           |
- * | ---------- | --------------------- | --------------------- | ------------------------- |
- * | `close`    | waits in `#waiting`   | closes the connection | waits when a result waits |
- * | `drop`     | is dropped            | is dropped            | is handled                |
- * | `wait`     | is sent               | waits in `#waiting`   | waits                     |
+ * | `slowPeer` | message of a result | other message         | next mailbox item          |
+ * | ---------- | ------------------- | --------------------- | -------------------------- |
+ * | `close`    | joins the backlog   | closes the connection | waits for the backlog      |
+ * | `drop`     | is dropped          | is dropped            | is handled                 |
+ * | `wait`     | is sent             | joins the backlog     | waits                      |
  *
- * With `drop` the rest of a result waits only when there was room for its first message, and all of
- * them can never fit. Other messages may wait behind a result that waits.
+ * Two exceptions let a result that is larger than `maxBufferedBytes` succeed. With `drop`, its
+ * remainder joins the backlog if there was room for its first message. And while a result is in the
+ * backlog, up to `maxBufferedBytes` of other messages may queue behind it.
+ *
+ * No method retains a caller's buffer after it returns.
  */
 export class SendQueue implements BatchWriter, TickTask {
   /** Messages dropped so far (`slowPeer: 'drop'`). */
@@ -39,24 +43,25 @@ export class SendQueue implements BatchWriter, TickTask {
   bytesSent = 0
   readonly socket: Duplex
   readonly #owner: SendQueueOwner
-  /** Undefined when permessage-deflate was not negotiated. */
+  /** The compression settings, if permessage-deflate was negotiated. */
   readonly deflate: Deflate | undefined
   #open = true
+  /** The broadcasts of this tick. They follow any frames that this queue has in the batcher. */
   #broadcasts: PreparedBatch | undefined
-  #scheduled = false
-  /** There was no room for a broadcast of this tick (`slowPeer: 'close'`). */
-  #isTooSlow = false
+  #isScheduled = false
+  /** A broadcast found no room under `slowPeer: 'close'`. The connection closes after this tick. */
+  #hasOverflowed = false
   /** The owner has been notified that the peer is slow. */
   #isReportedSlow = false
-  /** While it exists, messages go behind those that wait in it. */
-  #waiting: WaitingMessages | undefined
-  /** With `close`: ends the connection when the peer stops taking a result. */
-  #patience: ProgressTimeout | undefined
-  /** Number of writes that were made behind unsent bytes, and are not sent yet. */
-  #waitingWrites = 0
+  /** While a backlog exists, even an empty one, new messages must queue behind it. */
+  #backlog: Backlog | undefined
+  /** Under `slowPeer: 'close'`, closes the connection if the peer stops reading a large result. */
+  #stallTimeout: ProgressTimeout | undefined
+  /** The number of incomplete writes that were queued behind other writes. */
+  #pendingWrites = 0
   #unreadPongs = 0
-  #onSent: ((error?: Error | null) => void) | undefined
-  #waiters: Array<(drained: boolean) => void> | undefined
+  #writeCallback: ((error?: Error | null) => void) | undefined
+  #drainWaiters: Array<(drained: boolean) => void> | undefined
 
   constructor (socket: Duplex, owner: SendQueueOwner, deflate: Deflate | undefined) {
     this.socket = socket
@@ -67,62 +72,64 @@ export class SendQueue implements BatchWriter, TickTask {
   /** True while frames are accepted: neither side has closed, and the socket is writable. */
   get open (): boolean { return this.#open }
 
-  /** Bytes that were accepted and have not been sent. */
+  /** The bytes that were accepted but not yet passed to the operating system. */
   get bufferedBytes (): number {
     return this.socket.writableLength + this.#owner.appIo.batcher.lengthOf(this) +
-      (this.#broadcasts?.length ?? 0) + (this.#waiting?.bytes ?? 0)
+      (this.#broadcasts?.length ?? 0) + (this.#backlog?.bytes ?? 0)
   }
 
-  /** Bytes that the peer has taken so far. -1: none wait for it. */
+  /** The bytes that have left the socket so far, or -1 if it buffers none. See `countTaken`. */
   get bytesTaken (): number { return countTaken(this.socket, this.bytesSent) }
 
-  /** No other letter may be handled before `drained` resolves. */
+  /** True if the mailbox must not deliver another item until `drained` resolves. */
   get overHighWaterMark (): boolean {
     if (!this.#open) return false
     switch (this.#owner.limits.slowPeer) {
-      case 'close': return this.#waiting !== undefined
+      case 'close': return this.#backlog !== undefined
       case 'drop': return false
       case 'wait': return !this.#hasRoom()
     }
   }
 
   /**
-   * Sends the messages of a callback's result. So a peer that never reads costs at most one result
-   * and twice `maxBufferedBytes`.
+   * Sends the messages of a callback's result, which may exceed `maxBufferedBytes`. A peer that
+   * never reads therefore costs at most one result plus twice `maxBufferedBytes`.
    */
   sendResult (frames: OutgoingFrame | readonly OutgoingFrame[]): void {
     const { slowPeer, maxBufferedBytes } = this.#owner.limits
-    const drops =
+    const mayDrop =
       slowPeer === 'drop' && (!this.#hasRoom() || sizeOf(frames) <= maxBufferedBytes)
-    if (!Array.isArray(frames)) return this.#sendPart(frames as OutgoingFrame, drops)
-    for (const frame of frames as readonly OutgoingFrame[]) this.#sendPart(frame, drops)
+    if (!Array.isArray(frames)) return this.#sendResultFrame(frames as OutgoingFrame, mayDrop)
+    for (const frame of frames as readonly OutgoingFrame[]) this.#sendResultFrame(frame, mayDrop)
   }
 
-  #sendPart (frame: OutgoingFrame, drops: boolean): void {
+  #sendResultFrame (frame: OutgoingFrame, mayDrop: boolean): void {
     if (!this.#open) return
-    if (drops && !this.#hasRoom()) return this.drop(1)
-    if (this.#waiting !== undefined) return this.#keep(withOwnBytes(frame))
-    this.#add(frame)
-    if (!drops && this.#owner.limits.slowPeer !== 'wait' && this.#isOverfull()) this.#waitForPeer()
+    if (mayDrop && !this.#hasRoom()) return this.drop(1)
+    if (this.#backlog !== undefined) return this.#enqueue(withOwnBytes(frame))
+    this.#addMessage(frame)
+    if (mayDrop || this.#owner.limits.slowPeer === 'wait') return
+    if (this.#checkOverLimit()) this.#startResultBacklog()
   }
 
-  #waitForPeer (): void {
+  /** Makes the remaining messages of the current result queue up until the peer has caught up. */
+  #startResultBacklog (): void {
     const { limits: { slowPeer }, appIo: { loop } } = this.#owner
-    this.#waiting = new WaitingMessages()
+    this.#backlog = new Backlog()
     if (slowPeer !== 'close') return
-    this.#patience = new ProgressTimeout(this, loop, SLOW_PEER_MS, Infinity, () => {
-      this.#endWaiting()
+    this.#stallTimeout = new ProgressTimeout(this, loop, SLOW_PEER_MS, Infinity, () => {
+      this.#clearBacklog()
       this.#owner.closeSlowPeer(this.bufferedBytes)
     })
   }
 
-  #endWaiting (): void {
-    this.#waiting = undefined
-    this.#patience?.stop()
-    this.#patience = undefined
+  #clearBacklog (): void {
+    this.#backlog = undefined
+    this.#stallTimeout?.stop()
+    this.#stallTimeout = undefined
   }
 
-  /** Sends messages that are not part of a callback's result. False: one of them is lost. */
+  /** Sends messages outside a result. Returns false if any was neither sent nor queued. */
   sendNow (frames: OutgoingFrame | readonly OutgoingFrame[]): boolean {
     if (!Array.isArray(frames)) return this.#sendNow(frames as OutgoingFrame)
     let sent = true
@@ -132,51 +139,56 @@ export class SendQueue implements BatchWriter, TickTask {
 
   #sendNow (frame: OutgoingFrame): boolean {
     if (!this.#open) return false
-    if (this.#hasRoom()) this.#add(frame)
-    else if (this.#mayWait()) this.#keep(new PreparedMessage(frame).frame(this.deflate))
-    else return this.#refuse()
+    if (this.#hasRoom()) this.#addMessage(frame)
+    else if (this.#backlogHasRoom()) this.#enqueue(new PreparedMessage(frame).frame(this.deflate))
+    else return this.#reject()
     return true
   }
 
   /**
-   * Sends a message that is sent to many connections. Runs no code of the application, so a
-   * broadcast reaches all subscribers before anything else happens.
+   * Sends a message that many connections share. It never runs application code, so a broadcast
+   * reaches all subscribers before anything else happens.
    */
   broadcast (message: PreparedMessage): void {
     if (!this.#open) return
-    if (this.#hasRoom()) this.#take(message.frame(this.deflate))
-    else if (this.#mayWait()) this.#keep(message.frame(this.deflate))
-    else if (this.#owner.limits.slowPeer !== 'close') this.#refuse()
+    if (this.#hasRoom()) this.#addPrepared(message.frame(this.deflate))
+    else if (this.#backlogHasRoom()) this.#enqueue(message.frame(this.deflate))
+    else if (this.#owner.limits.slowPeer !== 'close') this.#reject()
     else {
-      this.#isTooSlow = true
-      this.#schedule()
+      // Closing runs application code, so it has to wait for the end of the tick.
+      this.#hasOverflowed = true
+      this.#scheduleFlush()
     }
   }
 
-  /** Sends a message only if `drained` would resolve with true at once. */
+  /** Sends a message only if the buffer is at most half full. Returns whether it did. */
   offer (message: PreparedMessage): boolean {
-    const isReady = this.#open && this.#waiting === undefined && this.#isHalfEmpty
-    if (isReady) this.#take(message.frame(this.deflate))
+    const isReady = this.#open && this.#backlog === undefined && this.#isHalfEmpty
+    if (isReady) this.#addPrepared(message.frame(this.deflate))
     return isReady
   }
 
-  #hasRoom (): boolean { return this.#waiting === undefined && !this.#isOverfull() }
+  #hasRoom (): boolean { return this.#backlog === undefined && !this.#checkOverLimit() }
 
-  /** With `wait` each message may wait, otherwise only behind a result. */
-  #mayWait (): boolean {
+  /**
+   * Under `wait`, any message may join the backlog. Otherwise it can only queue behind a result.
+   */
+  #backlogHasRoom (): boolean {
     const { slowPeer, maxBufferedBytes, maxMailboxLength, maxMailboxBytes } = this.#owner.limits
-    const { length = 0, bytes = 0, costOfOthers = Infinity } = this.#waiting ?? {}
+    const backlog = this.#backlog
+    if (backlog === undefined) return slowPeer === 'wait'
     return slowPeer === 'wait'
-      ? length < maxMailboxLength && bytes < maxMailboxBytes
-      : costOfOthers < maxBufferedBytes
+      ? backlog.length < maxMailboxLength && backlog.bytes < maxMailboxBytes
+      : backlog.nonResultCost < maxBufferedBytes
   }
 
-  #keep (message: WaitingMessage): void {
-    (this.#waiting ??= new WaitingMessages()).push(message)
-    this.#awaitWrite()
+  #enqueue (message: QueuedMessage): void {
+    (this.#backlog ??= new Backlog()).push(message)
+    this.#watchPendingWrites()
   }
 
-  #refuse (): false {
+  /** Applies the `slowPeer` policy to a message that can be neither sent nor queued. */
+  #reject (): false {
     switch (this.#owner.limits.slowPeer) {
       case 'close': this.#owner.closeSlowPeer(this.bufferedBytes); break
       case 'drop': this.drop(1); break
@@ -185,14 +197,14 @@ export class SendQueue implements BatchWriter, TickTask {
     return false
   }
 
-  /** Sends a ping of the heartbeat, regardless of the limits. */
+  /** Sends a heartbeat ping, regardless of the limits. */
   ping (): void {
     if (this.#open) this.#addFrame(FIRST_BYTES.ping, '')
   }
 
   /**
-   * Answers a ping (RFC 6455 §5.5.3), regardless of the limits for messages. A string answers a
-   * ping that is a text.
+   * Responds to a ping (RFC 6455 §5.5.3), regardless of the limits on messages. A string is sent as
+   * a text frame, in response to a text ping.
    */
   pong (data: Buffer | string): void {
     if (!this.#open) return
@@ -203,17 +215,17 @@ export class SendQueue implements BatchWriter, TickTask {
     this.#addFrame(typeof data === 'string' ? FIRST_BYTES.text : FIRST_BYTES.pong, data)
   }
 
-  /** Sends the close frame behind all accepted frames, and accepts no more. */
+  /** Sends the close frame after all accepted frames, and accepts no more. */
   close (payload: Uint8Array): void {
     if (!this.#open) return
-    this.#sendWaiting(true)
+    this.#sendBacklog(true)
     this.#addFrame(FIRST_BYTES.close, payload)
     this.end()
   }
 
   /** Writes all accepted frames, and accepts no more. */
   end (): void {
-    if (this.#open) this.#sendWaiting(true)
+    if (this.#open) this.#sendBacklog(true)
     this.flush()
     this.stop()
   }
@@ -222,12 +234,12 @@ export class SendQueue implements BatchWriter, TickTask {
   stop (): void {
     this.#open = false
     this.#broadcasts = undefined
-    this.#endWaiting()
-    this.#resolveWaiters(false)
+    this.#clearBacklog()
+    this.#resolveDrainWaiters(false)
     this.#reportCaughtUp()
   }
 
-  /** Writes the frames that wait for the end of this tick. */
+  /** Writes the batched frames now instead of at the end of the tick. */
   flush (): void {
     const { batcher } = this.#owner.appIo
     const broadcasts = this.#takeBroadcasts()
@@ -241,69 +253,72 @@ export class SendQueue implements BatchWriter, TickTask {
   }
 
   endTick (): void {
-    this.#scheduled = false
+    this.#isScheduled = false
     if (!this.#open) return
-    if (this.#isTooSlow) this.#refuse()
+    if (this.#hasOverflowed) this.#reject()
     else this.flush()
   }
 
-  /** Called by the batcher. */
+  /** Writes encoded frames to the socket, which may retain them. Also called by the batcher. */
   write (bytes: Uint8Array): void {
-    // Its 'close' event is still to come. A handler that sends in a loop must learn it at once.
+    // The socket's 'close' event comes later, but a handler that sends in a loop must notice now.
     if (this.socket.destroyed) return this.stop()
     this.bytesSent += bytes.length
     this.#owner.telemetry.bytesSent += bytes.length
-    const sent = this.#countWrite()
-    // Only a socket of Node tells how much of a write the peer has taken, so other streams get
-    // parts.
+    const callback = this.#trackWrite()
+    // Only a `net.Socket` reports progress within a write, so other streams get smaller chunks.
     let rest = bytes
     while (rest.length > MAX_BATCH_BYTES && !(this.socket instanceof Socket)) {
       this.socket.write(rest.subarray(0, MAX_BATCH_BYTES))
       rest = rest.subarray(MAX_BATCH_BYTES)
     }
-    this.socket.write(rest, sent)
+    this.socket.write(rest, callback)
   }
 
   /**
-   * Resolves with true when at most half of `maxBufferedBytes` waits, and with false when the
-   * connection ends before that.
+   * Resolves with true once at most half of `maxBufferedBytes` is buffered, or with false if the
+   * connection closes first.
    */
   async drained (): Promise<boolean> {
     if (!this.#open) return false
     this.flush()
-    if (this.#waiting === undefined && this.#isHalfEmpty) {
+    if (this.#backlog === undefined && this.#isHalfEmpty) {
+      // Yield now and then, or a loop that sends to a fast client would starve the event loop.
       await this.#owner.appIo.loop.share()
       return this.#open
     }
     return await new Promise((resolve) => {
-      (this.#waiters ??= []).push(resolve)
-      this.#awaitWrite()
+      (this.#drainWaiters ??= []).push(resolve)
+      this.#watchPendingWrites()
     })
   }
 
-  /** Bytes and overhead of what is in the socket, or will be at the end of the tick. */
-  get #sendingCost (): number {
+  /** The bytes in the socket and in the batches of this tick, plus the overhead per write. */
+  get #bufferedCost (): number {
     return this.socket.writableLength + this.#owner.appIo.batcher.lengthOf(this) +
-      (this.#broadcasts?.length ?? 0) + this.#waitingWrites * WAITING_OVERHEAD
+      (this.#broadcasts?.length ?? 0) + this.#pendingWrites * QUEUED_OVERHEAD_BYTES
   }
 
   get #isHalfEmpty (): boolean {
-    return this.#sendingCost * 2 <= this.#owner.limits.maxBufferedBytes
+    return this.#bufferedCost * 2 <= this.#owner.limits.maxBufferedBytes
   }
 
-  /** True when more than `maxBufferedBytes` wait for the peer. Reports when that begins. */
-  #isOverfull (): boolean {
+  /**
+   * Returns true if the socket buffers more than `maxBufferedBytes`. May flush to find out, and
+   * notifies the owner when backpressure begins.
+   */
+  #checkOverLimit (): boolean {
     const { maxBufferedBytes } = this.#owner.limits
-    if (this.#sendingCost <= maxBufferedBytes) return false
-    // Bytes that only wait for the end of the tick do not count. Only a socket of Node is flushed:
-    // writing to another stream may run foreign code.
+    if (this.#bufferedCost <= maxBufferedBytes) return false
+    // Batched bytes do not show that the peer is slow, so flush and measure again. Only a
+    // `net.Socket` is flushed, because writing to another stream may run application code.
     if (this.socket instanceof Socket) this.flush()
-    const cost = this.socket.writableLength + this.#waitingWrites * WAITING_OVERHEAD
+    const cost = this.socket.writableLength + this.#pendingWrites * QUEUED_OVERHEAD_BYTES
     if (cost <= maxBufferedBytes) return false
     if (!this.#isReportedSlow) {
       this.#isReportedSlow = true
       this.#owner.peerIsSlow()
-      this.#awaitWrite()
+      this.#watchPendingWrites()
     }
     return true
   }
@@ -333,7 +348,8 @@ export class SendQueue implements BatchWriter, TickTask {
     return broadcasts
   }
 
-  #add ({ opcode, data }: OutgoingFrame): void {
+  /** Adds a message to the batch, compressed if it reaches the threshold. */
+  #addMessage ({ opcode, data }: OutgoingFrame): void {
     if (opcode !== 'ping') this.#countSent(1)
     const { deflate } = this
     const deflates = deflate !== undefined && opcode !== 'ping' &&
@@ -342,6 +358,7 @@ export class SendQueue implements BatchWriter, TickTask {
     else this.#addFrame(FIRST_BYTES[opcode] | RSV1, deflateMessage(data, deflate.windowBits))
   }
 
+  /** Adds a frame to the batch, after the broadcasts that preceded it. */
   #addFrame (firstByte: number, data: string | Uint8Array): void {
     const { batcher } = this.#owner.appIo
     const broadcasts = this.#takeBroadcasts()
@@ -350,11 +367,13 @@ export class SendQueue implements BatchWriter, TickTask {
     else batcher.addBytes(this, firstByte, data)
   }
 
-  #take (frame: PreparedBatch): void {
+  /** Adds a shared frame, by reference where possible. */
+  #addPrepared (frame: PreparedBatch): void {
     const { batcher, loop } = this.#owner.appIo
-    const own = batcher.lengthOf(this) > 0
+    const hasOwnBatch = batcher.lengthOf(this) > 0
     const isSocket = this.socket instanceof Socket
-    if (own && this.#broadcasts === undefined && isSocket) {
+    // The write will be unique to this connection anyway, so there is nothing to share.
+    if (hasOwnBatch && this.#broadcasts === undefined && isSocket) {
       this.#countSent(1)
       return batcher.addFramed(this, frame.bytes)
     }
@@ -365,61 +384,65 @@ export class SendQueue implements BatchWriter, TickTask {
     ) {
       this.flush()
     }
-    this.#broadcasts = this.#broadcasts?.and(frame, loop) ?? frame
-    this.#schedule()
+    this.#broadcasts = this.#broadcasts?.append(frame, loop) ?? frame
+    this.#scheduleFlush()
   }
 
-  #schedule (): void {
-    if (this.#scheduled) return
-    this.#scheduled = true
+  #scheduleFlush (): void {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
     this.#owner.appIo.loop.atEndOfTick(this)
   }
 
-  /** Sends the messages that wait: all of them, or those for which there is room. */
-  #sendWaiting (all: boolean): void {
-    const waiting = this.#waiting
-    // Not when the last one is sent: then a broadcast would find no room behind it.
-    if (all || waiting?.length === 0) this.#endWaiting()
-    for (let left = waiting?.length ?? 0; left > 0; left--) {
-      if (!all && this.#isOverfull()) return
-      const message = waiting?.shift()
-      if (message instanceof PreparedBatch) this.#take(message)
-      else if (message !== undefined) this.#add(message)
+  /** Sends the whole backlog, or as much of it as there is room for. */
+  #sendBacklog (all: boolean): void {
+    const backlog = this.#backlog
+    // An emptied backlog is removed only on the next call. Its last message may fill the socket,
+    // and without a backlog to join, the next broadcast would be rejected.
+    if (all || backlog?.length === 0) this.#clearBacklog()
+    for (let left = backlog?.length ?? 0; left > 0; left--) {
+      if (!all && this.#checkOverLimit()) return
+      const message = backlog?.shift()
+      if (message instanceof PreparedBatch) this.#addPrepared(message)
+      else if (message !== undefined) this.#addMessage(message)
     }
   }
 
-  /** Calls `#writeSent` when the waiting bytes have been sent. */
-  #awaitWrite (): void {
-    // The pending write has no callback, so an empty write with one follows it.
-    if (this.#waitingWrites === 0) this.socket.write('', this.#countWrite(true))
+  /** Ensures that `#onWriteDone` is called when the buffered bytes have been sent. */
+  #watchPendingWrites (): void {
+    // The first write to an idle socket has no callback, so queue an empty write that has one.
+    if (this.#pendingWrites === 0) this.socket.write('', this.#trackWrite(true))
   }
 
-  /** Handles a write that was sent or has failed. */
-  #writeSent (): void {
-    this.#waitingWrites--
+  /** Continues with the backlog and resolves `drained` after a write has completed or failed. */
+  #onWriteDone (): void {
+    this.#pendingWrites--
     const isAwaited =
-      this.#waiting !== undefined || this.#waiters !== undefined || this.#isReportedSlow
+      this.#backlog !== undefined || this.#drainWaiters !== undefined || this.#isReportedSlow
     if (!this.#open || !isAwaited) return
-    if (this.#isHalfEmpty) this.#sendWaiting(false)
+    if (this.#isHalfEmpty) this.#sendBacklog(false)
     this.flush()
-    if (this.#waiting !== undefined || !this.#isHalfEmpty) return this.#awaitWrite()
+    if (this.#backlog !== undefined || !this.#isHalfEmpty) return this.#watchPendingWrites()
     this.#reportCaughtUp()
-    this.#resolveWaiters(true)
+    this.#resolveDrainWaiters(true)
   }
 
-  #resolveWaiters (drained: boolean): void {
-    const waiters = this.#waiters
-    this.#waiters = undefined
+  #resolveDrainWaiters (drained: boolean): void {
+    const waiters = this.#drainWaiters
+    this.#drainWaiters = undefined
     for (const resolve of waiters ?? []) resolve(drained)
   }
 
-  /** Returns the callback for a waiting write. A write that the kernel takes at once needs none. */
-  #countWrite (always = false): ((error?: Error | null) => void) | undefined {
+  /**
+   * Counts a write that will be queued, and returns its callback. A write to an idle socket usually
+   * completes immediately, so it gets no callback unless `always` is set.
+   */
+  #trackWrite (always = false): ((error?: Error | null) => void) | undefined {
     if (!always && this.socket.writableLength === 0) return undefined
-    this.#waitingWrites++
-    return (this.#onSent ??= (error) => {
+    this.#pendingWrites++
+    return (this.#writeCallback ??= (error) => {
       if (error || this.socket.destroyed) this.stop()
-      this.#writeSent()
+      this.#onWriteDone()
     })
   }
 }

@@ -5,7 +5,7 @@ import { buildClosePayload } from '../protocol/close-payload.ts'
 import type { Deflate } from '../protocol/deflate.ts'
 import { FrameParser, type FrameSink } from '../protocol/frame-parser.ts'
 import { closeCodes } from '../../wire/close-codes.ts'
-import type { SendQueueLimits, SendQueueOwner, Traffic } from './send-queue-owner.ts'
+import type { SendQueueLimits, SendQueueOwner, SendCounters } from './send-queue-owner.ts'
 import { ProgressTimeout } from './progress.ts'
 import { SendQueue } from './send-queue.ts'
 
@@ -14,15 +14,15 @@ export interface TransportLimits extends SendQueueLimits {
   readonly closeTimeoutMs: number
 }
 
-/** The longest time for a peer that still takes what was sent before the close frame. */
+/** The longest that closing may take while the peer is still reading earlier messages. */
 const MAX_CLOSE_MS = 30_000
 
-/** Reasons to stop reading, as bits. */
-const HOLDERS = { mailbox: 1, handler: 2, rateLimit: 4 } as const
-type Holder = keyof typeof HOLDERS
+/** The independent reasons to pause reading, as bit flags. */
+const PAUSE_REASONS = { mailbox: 1, handler: 2, rateLimit: 4 } as const
+type PauseReason = keyof typeof PAUSE_REASONS
 
-/** Counters of all connections of a route. */
-export interface TransportTraffic extends Traffic {
+/** Counters shared by all connections of a route. */
+export interface TransportCounters extends SendCounters {
   bytesReceived: number
   readonly timeouts: { close: number }
 }
@@ -30,44 +30,46 @@ export interface TransportTraffic extends Traffic {
 /** Receives the messages and events of a transport. No method may throw. */
 export interface TransportOwner extends SendQueueOwner {
   readonly limits: TransportLimits
-  readonly telemetry: TransportTraffic
-  /** True with a rate limit: `count` must be called. */
+  readonly telemetry: TransportCounters
+  /** True if the connection has a rate limit, and so needs calls to `count`. */
   readonly metered: boolean
-  /** Reading of the socket was paused. `pauseEnded` follows when it is read again. */
-  pauseBegan (by: Holder): void
-  pauseEnded (by: Holder | 'end'): void
+  /** Reading was paused. `pauseEnded` follows when it resumes. */
+  pauseBegan (by: PauseReason): void
+  pauseEnded (by: PauseReason | 'end'): void
   /** Calls a function in the async context of the connection's callbacks. */
   enter<Self, Arg, Result> (call: (this: Self, arg: Arg) => Result, self: Self, arg: Arg): Result
-  /** Counts complete frames and payload bytes. Called before the frame is received. */
+  /** Counts frames and payload bytes for the rate limit, before the frame is delivered. */
   count (frames: number, bytes: number): void
-  /** A complete text message. `bytes`: its length in UTF-8. */
+  /** A complete text message. `bytes` is its length in UTF-8. */
   receiveText (text: string, bytes: number): void
   /** A complete binary message. `data` may be a view into a larger chunk. */
   receiveBinary (data: Buffer): void
-  /** A ping or pong. `data` is a view into a larger chunk. The pong to a ping has been sent. */
+  /** A ping or pong. `data` is a view into a larger chunk. A ping has already been answered. */
   receiveControl (opcode: 'ping' | 'pong', data: Buffer): void
   /**
-   * The peer has sent its close frame, or TCP has ended without one (1006). Called once; no message
-   * follows. After a close frame nothing can be sent.
+   * The peer sent a close frame, or TCP ended without one (code 1006). Called once, and no message
+   * follows. After a close frame, nothing more can be sent.
    */
   peerEnded (code: number, reason: string): void
-  /** The peer has violated the protocol. `code`: the close code to send. */
+  /** The peer violated the protocol, or parsing threw. `code` is the close code to send. */
   fail (error: Error, code: number): void
   /** The socket is closed. Called once, after all other calls. */
   closed (): void
 }
 
-// All sockets share one function per event: closures would be a tenth of the memory of an idle
-// connection.
+// All sockets share one listener per event, which finds its transport under this key. Closures
+// would add a tenth to the memory of an idle connection.
 const kTransport = Symbol('fastify-websock.transport')
-type Known = Duplex & { [kTransport]: SocketTransport }
+type TransportSocket = Duplex & { [kTransport]: SocketTransport }
 
 /**
- * A WebSocket on a stream after the handshake: frames in both directions and the closing handshake
- * (RFC 6455 §5, §7), on TCP, TLS, a Unix socket or any other Duplex.
+ * Runs the WebSocket protocol on a stream after the handshake: it reads frames, owns the send queue
+ * and performs the closing handshake (RFC 6455 §5, §7). The stream may be TCP, TLS, a Unix socket
+ * or any other Duplex.
  *
- * The first of our close frame, the peer's close frame and the peer's FIN starts a timer: the
- * socket is closed within `closeTimeoutMs`, or 30 s while the peer still takes what was sent.
+ * Closing starts with our close frame, the peer's close frame or the peer's FIN, whichever comes
+ * first. The socket is then closed within `closeTimeoutMs`, extended to at most 30 s while the peer
+ * is still reading earlier messages.
  */
 export class SocketTransport implements FrameSink {
   readonly queue: SendQueue
@@ -77,21 +79,21 @@ export class SocketTransport implements FrameSink {
   readonly #socket: Duplex
   readonly #owner: TransportOwner
   readonly #parser: FrameParser
-  #holds = 0
-  #readsToEnd = false
+  #pauseReasons = 0
+  #ignoresPauses = false
   #closeSent = false
-  #ended = false
+  #hasPeerEnded = false
   #writingEnded = false
   /** Bytes received after our close frame. */
   #bytesAfterClose = 0
-  #timer: ProgressTimeout | undefined
-  #reading = false
+  #closeTimer: ProgressTimeout | undefined
+  #isParsing = false
   /** Chunks that a stream emitted while another chunk was being parsed. */
-  #unread: Buffer[] | undefined
+  #pendingChunks: Buffer[] | undefined
 
   /**
-   * Call it in the tick of the 101, so that no byte is lost. `deflate`: undefined when
-   * permessage-deflate was not negotiated.
+   * Must be called in the same tick as the 101 response, or incoming bytes are lost. `deflate`
+   * holds the compression settings, if permessage-deflate was negotiated.
    */
   constructor (socket: Duplex, owner: TransportOwner, deflate: Deflate | undefined) {
     this.#socket = socket
@@ -99,8 +101,8 @@ export class SocketTransport implements FrameSink {
     this.limits = owner.limits
     this.queue = new SendQueue(socket, owner, deflate)
     this.#parser = new FrameParser(this)
-    ;(socket as Known)[kTransport] = this
-    // Without this, TLS sockets of a server end their side at the peer's FIN, although answers may
+    ;(socket as TransportSocket)[kTransport] = this
+    // Otherwise a server's TLS socket ends its own side on the peer's FIN, although responses may
     // still have to be sent.
     socket.allowHalfOpen = true
     // The HTTP server may have set a timeout, and the application may have enabled Nagle's
@@ -112,46 +114,43 @@ export class SocketTransport implements FrameSink {
   get inflates (): boolean { return this.queue.deflate !== undefined }
   get metered (): boolean { return this.#owner.metered && !this.#closeSent }
 
-  /** True while a message or a frame has begun to arrive, and not ended. */
-  get isReceiving (): boolean { return this.#parser.isAmidMessage }
+  /** True while a frame or a fragmented message has arrived only in part. */
+  get isReceiving (): boolean { return this.#parser.hasPartialMessage }
 
-  /** True while there is a reason not to read. */
-  get readingPaused (): boolean { return this.#holds !== 0 && !this.#readsToEnd }
+  /** True while reading is paused for any reason. */
+  get readingPaused (): boolean { return this.#pauseReasons !== 0 && !this.#ignoresPauses }
 
-  /** Adds or removes a reason to stop reading. The socket is read while there is none. */
-  hold (by: Holder, on: boolean): void {
-    const before = this.#holds
-    this.#holds = on ? before | HOLDERS[by] : before & ~HOLDERS[by]
-    if (this.#readsToEnd || (before === 0) === (this.#holds === 0)) return
-    // After the peer's close frame only its FIN is to be read.
+  /** Sets or clears one reason to pause reading. The socket is read while no reason is set. */
+  hold (by: PauseReason, on: boolean): void {
+    const before = this.#pauseReasons
+    this.#pauseReasons = on ? before | PAUSE_REASONS[by] : before & ~PAUSE_REASONS[by]
+    if (this.#ignoresPauses || (before === 0) === (this.#pauseReasons === 0)) return
+    // Do not pause after the peer's close frame: only its FIN is left, and that must be seen.
     if (!on) this.#socket.resume()
     else if (!this.#parser.stopped) this.#socket.pause()
     if (on) this.#owner.pauseBegan(by)
     else this.#owner.pauseEnded(by)
   }
 
-  /**
-   * Reads from now on regardless of the reasons to stop: the peer's close frame and FIN must be
-   * seen.
-   */
+  /** Resumes reading for good, so that the peer's close frame and FIN are seen. */
   readToEnd (): void {
     const wasPaused = this.readingPaused
-    this.#readsToEnd = true
+    this.#ignoresPauses = true
     if (!wasPaused) return
     this.#socket.resume()
     this.#owner.pauseEnded('end')
   }
 
-  /** Sends a close frame behind all accepted frames. Does nothing when one has been sent. */
+  /** Sends a close frame after all accepted frames, unless one was already sent. */
   close (code: number, reason: string): void {
     if (this.#closeSent || !this.queue.open) return
     this.#sendClose(buildClosePayload(code, reason))
-    // Nothing is parsed any more, so the peer's close frame would not be seen.
-    if (this.#parser.stopped || this.#ended) this.endWriting()
+    // The parser has stopped, so do not wait for a close frame that it would never report.
+    if (this.#parser.stopped || this.#hasPeerEnded) this.endWriting()
     this.#socket.resume()
   }
 
-  /** Sends FIN behind all accepted frames. */
+  /** Sends a FIN after all accepted frames. */
   endWriting (): void {
     this.queue.end()
     if (!this.#writingEnded) {
@@ -161,10 +160,10 @@ export class SocketTransport implements FrameSink {
     this.#destroyWhenFinished()
   }
 
-  /** Replaces `closeTimeoutMs` of a socket that is being closed. */
+  /** Restarts the close timer with `ms` instead of `closeTimeoutMs`. */
   closeWithin (ms: number): void {
-    this.#timer?.stop()
-    this.#startTimer(ms)
+    this.#closeTimer?.stop()
+    this.#startCloseTimer(ms)
   }
 
   /** Closes the socket without a close frame and without waiting. */
@@ -174,7 +173,7 @@ export class SocketTransport implements FrameSink {
     this.#socket.destroy()
   }
 
-  // ── called by the parser
+  // FrameSink: called by the parser
 
   count (frames: number, bytes: number): void { this.#owner.count(frames, bytes) }
 
@@ -193,12 +192,12 @@ export class SocketTransport implements FrameSink {
   }
 
   receiveClose (code: number, reason: string, payload: Buffer): void {
-    // RFC 6455 §5.5.1: the answer has the same status code. §7.1.1: the server closes TCP first.
+    // Echo the status code (RFC 6455 §5.5.1). The server closes TCP first (§7.1.1).
     if (this.queue.open) this.#sendClose(payload)
     this.endWriting()
-    this.#beginClose()
+    this.#ensureCloseTimer()
     this.#socket.resume()
-    this.#peerEnded(code, reason)
+    this.#reportPeerEnded(code, reason)
   }
 
   fail (code: number, problem: string): void {
@@ -206,61 +205,63 @@ export class SocketTransport implements FrameSink {
     else this.#owner.fail(new FST_WEBSOCK_PROTOCOL_ERROR(problem), code)
   }
 
-  // ── called for events of the socket
+  // Socket events
 
   /** Handles received bytes. */
-  read (chunk: Buffer): void {
+  handleData (chunk: Buffer): void {
     this.bytesRead += chunk.length
     this.#owner.telemetry.bytesReceived += chunk.length
-    if (this.#reading) {
-      (this.#unread ??= []).push(chunk)
+    if (this.#isParsing) {
+      (this.#pendingChunks ??= []).push(chunk)
       return
     }
-    this.#reading = true
+    this.#isParsing = true
     this.#owner.appIo.batcher.beginRead()
     try {
       this.#owner.enter(this.#parseAll, this, chunk)
     } catch (error) {
-      // There is no memory for the message, for example. That must not end the process.
+      // For example, allocating the message failed. That must not crash the process.
       this.#parser.stop()
       this.#owner.fail(error as Error, closeCodes.internalError)
     } finally {
-      this.#reading = false
+      this.#isParsing = false
       this.#owner.appIo.batcher.endRead()
     }
   }
 
   /** Handles the peer's FIN. */
-  end (): void {
-    this.#beginClose()
-    this.#peerEnded(closeCodes.abnormal, '')
+  handleEnd (): void {
+    this.#ensureCloseTimer()
+    this.#reportPeerEnded(closeCodes.abnormal, '')
     if (this.#closeSent) this.endWriting()
   }
 
-  /**
-   * Handles an error of the socket. 'close' follows; bytes read before the error are parsed then.
-   */
-  broken (): void {
+  /** Handles a socket error. A 'close' event follows, which parses any bytes still unread. */
+  handleError (): void {
     this.queue.stop()
     this.#socket.destroy()
   }
 
-  /** Handles the close of the socket. */
-  gone (): void {
+  /** Handles the socket's 'close' event. */
+  handleClose (): void {
     this.queue.stop()
-    // Bytes that arrived while reading was paused. They may contain the peer's close frame.
+    // Parse the bytes that arrived while reading was paused. They may hold the peer's close frame.
     this.#socket.off('data', onData)
-    if (!this.#ended && this.#socket.readableLength > 0) this.read(this.#socket.read() as Buffer)
-    this.#peerEnded(closeCodes.abnormal, '')
+    if (!this.#hasPeerEnded && this.#socket.readableLength > 0) {
+      this.handleData(this.#socket.read() as Buffer)
+    }
+    this.#reportPeerEnded(closeCodes.abnormal, '')
     // Cleared last, because a close frame among those bytes starts the timer.
-    this.#timer?.stop()
+    this.#closeTimer?.stop()
     this.#owner.closed()
   }
 
   /** Parses a chunk, and the chunks that arrive meanwhile. */
   #parseAll (chunk: Buffer): void {
-    for (let next: Buffer | undefined = chunk; next !== undefined; next = this.#unread?.shift()) {
+    let next: Buffer | undefined = chunk
+    while (next !== undefined) {
       this.#parse(next)
+      next = this.#pendingChunks?.shift()
     }
   }
 
@@ -285,45 +286,60 @@ export class SocketTransport implements FrameSink {
   #sendClose (payload: Buffer): void {
     this.#closeSent = true
     this.queue.close(payload)
-    this.#beginClose()
+    this.#ensureCloseTimer()
   }
 
-  #peerEnded (code: number, reason: string): void {
-    if (this.#ended) return
-    this.#ended = true
+  #reportPeerEnded (code: number, reason: string): void {
+    if (this.#hasPeerEnded) return
+    this.#hasPeerEnded = true
     this.#parser.stop()
     this.#owner.peerEnded(code, reason)
     this.#destroyWhenFinished()
   }
 
-  #beginClose (): void {
-    if (this.#timer === undefined) this.#startTimer(this.limits.closeTimeoutMs)
+  #ensureCloseTimer (): void {
+    if (this.#closeTimer === undefined) this.#startCloseTimer(this.limits.closeTimeoutMs)
   }
 
-  #startTimer (ms: number): void {
+  #startCloseTimer (ms: number): void {
     const { queue } = this
-    // After a FIN the handler may send more. That gives the peer no more time.
-    const sent = (): number => queue.bytesSent - this.#socket.writableLength
-    const last = sent() + queue.bufferedBytes
-    const sending = { get bytesTaken () { return sent() < last ? queue.bytesTaken : -1 } }
-    this.#timer = new ProgressTimeout(sending, this.#owner.appIo.loop, ms, MAX_CLOSE_MS, () => {
+    const flushedBytes = (): number => queue.bytesSent - this.#socket.writableLength
+    // A handler may keep sending after the peer's FIN. Only progress on the bytes that are buffered
+    // now extends the timeout.
+    const target = flushedBytes() + queue.bufferedBytes
+    const progress = {
+      get bytesTaken () { return flushedBytes() < target ? queue.bytesTaken : -1 }
+    }
+    const { loop } = this.#owner.appIo
+    this.#closeTimer = new ProgressTimeout(progress, loop, ms, MAX_CLOSE_MS, () => {
       this.#owner.telemetry.timeouts.close++
       this.#socket.destroy()
     })
   }
 
   /**
-   * Destroys other streams when both sides have ended. Sockets of Node close by themselves; other
-   * streams, such as the Duplexify of injectWS, may not.
+   * Destroys a generic stream once both sides have ended. A `net.Socket` closes automatically, but
+   * other streams, such as the Duplexify of `injectWS`, may not.
    */
   #destroyWhenFinished (): void {
     const socket = this.#socket
-    if (socket instanceof Socket || !this.#ended || !this.#writingEnded) return
+    if (socket instanceof Socket || !this.#hasPeerEnded || !this.#writingEnded) return
     finished(socket, { readable: false }, () => socket.destroy())
   }
 }
 
-function onData (this: Duplex, chunk: Buffer): void { (this as Known)[kTransport].read(chunk) }
-function onEnd (this: Duplex): void { (this as Known)[kTransport].end() }
-function onError (this: Duplex): void { (this as Known)[kTransport].broken() }
-function onClose (this: Duplex): void { (this as Known)[kTransport].gone() }
+function onData (this: Duplex, chunk: Buffer): void {
+  (this as TransportSocket)[kTransport].handleData(chunk)
+}
+
+function onEnd (this: Duplex): void {
+  (this as TransportSocket)[kTransport].handleEnd()
+}
+
+function onError (this: Duplex): void {
+  (this as TransportSocket)[kTransport].handleError()
+}
+
+function onClose (this: Duplex): void {
+  (this as TransportSocket)[kTransport].handleClose()
+}

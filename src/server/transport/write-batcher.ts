@@ -11,11 +11,11 @@ export interface BatchWriter {
   write (bytes: Uint8Array): void
 }
 
-/** Maximum size of a batch. A larger frame is written by itself, and is not copied. */
+/** The maximum size of a batch. A larger frame is written separately. */
 export const MAX_BATCH_BYTES = 64 * 1024
 
-/** Most batches are not longer than this. */
-const MAX_VIEWED_BYTES = 512
+/** Views of batches up to this size, which covers most batches, are cached. */
+const MAX_CACHED_VIEW_BYTES = 512
 
 /** The largest buffer that is kept for the next large frame. */
 const MAX_SPARE_BYTES = 2 * 1024 * 1024
@@ -23,61 +23,63 @@ const MAX_SPARE_BYTES = 2 * 1024 * 1024
 const MIN_SPARE_USAGE = 0.75
 
 /**
- * Collects the frames that one connection sends in one read or tick in one buffer, so that they
- * cost one write. All connections of an app share the buffer.
+ * Coalesces the frames that one connection sends during one socket read or tick into a single
+ * write. All connections of an app share one buffer, so an idle connection needs none. Payloads are
+ * always copied, so callers may reuse their buffers.
  *
- * A batch ends with the read or tick that it began in, or when another connection begins one. It
- * does not wait for the other reads of the turn: that would make 64 connections faster, but both
- * ends of 4 connections would wait for each other, and a quiet one longer beside one that floods.
+ * A batch is flushed when its read or tick ends, or when another connection starts a batch. It does
+ * not wait for the other reads of the event loop turn. That would raise throughput with 64
+ * connections, but with 4 the server and its clients would idle in turns, and a flooding client
+ * would delay quiet ones.
  */
 export class WriteBatcher implements TickTask {
   readonly #loop: EventLoop
   #bytes = Buffer.allocUnsafeSlow(MAX_BATCH_BYTES)
   /**
-   * Views of the first bytes of the buffer, by their length: creating a view takes longer than
-   * filling it.
+   * Cached views of the start of `#bytes`, by length. Creating a view is slower than filling it.
    */
   #views: Array<Buffer | undefined> = []
-  /** The batch is `#bytes[#start, #end)`. The bytes before it may still wait in sockets. */
+  /** The current batch is `#bytes[#start, #end)`. Sockets may still reference earlier bytes. */
   #start = 0
   #end = 0
   /** The buffer of the last large frame that was sent immediately. Reusing it avoids allocation. */
   #spare: Buffer | undefined
+  /** The connection that the current batch belongs to. */
   #writer: BatchWriter | undefined
-  #reads = 0
-  #scheduled = false
+  #activeReads = 0
+  #isScheduled = false
 
   constructor (loop: EventLoop) {
     this.#loop = loop
   }
 
-  /** Bytes of this writer in the current batch. */
+  /** Returns how many bytes this writer has in the current batch. */
   lengthOf (writer: BatchWriter): number {
     return this.#writer === writer ? this.#end - this.#start : 0
   }
 
-  /** Begins a read: frames added until `endRead` are written there. */
-  beginRead (): void { this.#reads++ }
+  /** Marks the start of a socket read. `endRead` flushes, so no tick needs to be scheduled. */
+  beginRead (): void { this.#activeReads++ }
 
   endRead (): void {
-    this.#reads--
+    this.#activeReads--
     this.flush()
   }
 
   endTick (): void {
-    this.#scheduled = false
+    this.#isScheduled = false
     this.flush()
   }
 
   /** Adds a text frame. */
   addText (writer: BatchWriter, firstByte: number, text: string): void {
-    // A UTF-16 unit takes at most three bytes in UTF-8.
-    const most = text.length * 3 + MAX_HEADER_BYTES
-    if (most > MAX_BATCH_BYTES) return this.#addLongText(writer, firstByte, text)
-    this.#reserve(writer, most)
+    // A UTF-16 code unit needs at most three bytes in UTF-8.
+    const maxLength = text.length * 3 + MAX_HEADER_BYTES
+    if (maxLength > MAX_BATCH_BYTES) return this.#addLongText(writer, firstByte, text)
+    this.#reserve(writer, maxLength)
     const at = this.#end
-    // Most texts are ASCII, so the length predicts the size of the header. Where it does not, the
-    // text is moved.
+    // The header size depends on the encoded length. Assume ASCII instead of measuring first, and
+    // move the payload if the header turns out to need four bytes.
     let payloadAt = at + (text.length < 126 ? 2 : 4)
     const length = writeUtf8(this.#bytes, text, payloadAt)
     if (length >= 126 && text.length < 126) {
@@ -88,23 +90,23 @@ export class WriteBatcher implements TickTask {
     this.#end = payloadAt + length
   }
 
-  /** Adds a frame of any kind. */
+  /** Adds a frame with a payload of bytes. */
   addBytes (writer: BatchWriter, firstByte: number, data: Uint8Array): void {
     const maxLength = MAX_HEADER_BYTES + data.length
     if (maxLength > MAX_BATCH_BYTES) return this.#writeLarge(writer, firstByte, data, data.length)
     this.#reserve(writer, maxLength)
     const payloadAt = writeHeader(this.#bytes, this.#end, firstByte, data.length)
-    // Throws for a detached buffer. The header is not part of the batch then.
+    // Throws for a detached buffer. `#end` has not moved yet, so no stray header is sent.
     this.#bytes.set(data, payloadAt)
     this.#end = payloadAt + data.length
   }
 
-  /** Adds complete frames. */
+  /** Adds already encoded frames. They must never change, because large ones are not copied. */
   addFramed (writer: BatchWriter, frames: Uint8Array): void {
-    const whole = frames.length <= MAX_BATCH_BYTES
-    this.#reserve(writer, whole ? frames.length : 0)
-    if (whole) this.#append(frames)
-    else this.#writeBehind(writer, frames)
+    const fitsInBatch = frames.length <= MAX_BATCH_BYTES
+    this.#reserve(writer, fitsInBatch ? frames.length : 0)
+    if (fitsInBatch) this.#append(frames)
+    else this.#writeAfterBatch(writer, frames)
   }
 
   /** Writes the current batch, whichever connection it belongs to. */
@@ -112,16 +114,14 @@ export class WriteBatcher implements TickTask {
     const [writer, start, end] = [this.#writer, this.#start, this.#end]
     this.#writer = undefined
     if (writer === undefined || start === end) return
-    // Set before the write: a stream may emit data within it, and frames sent then are batched
-    // behind.
+    // Advance before writing: an in-memory stream may emit data during `write`, and frames sent in
+    // response must be appended after this batch.
     this.#start = end
-    const batch = this.#bytes
-    if (
-      this.#write(writer, this.#view(start, end)) &&
-      this.#end === end &&
-      this.#bytes === batch
-    ) {
-      // The bytes have been sent: reuse the same memory, which is still in the CPU cache.
+    const buffer = this.#bytes
+    const isReleased = this.#write(writer, this.#view(start, end))
+    const nothingWasAdded = this.#end === end && this.#bytes === buffer
+    if (isReleased && nothingWasAdded) {
+      // Reuse the same memory, which is still in the CPU cache.
       this.#start = this.#end = start
     }
   }
@@ -138,7 +138,7 @@ export class WriteBatcher implements TickTask {
   /**
    * Writes a frame that does not fit in a batch. `length` is the size of the payload in bytes.
    *
-   * The payload must be copied first: a socket keeps a reference to whatever the kernel does not
+   * The payload must be mustCopy first: a socket keeps a reference to whatever the kernel does not
    * accept immediately, and that is only known after the write.
    */
   #writeLarge (
@@ -150,12 +150,12 @@ export class WriteBatcher implements TickTask {
     if (typeof data === 'string') buffer.write(data, payloadAt)
     else buffer.set(data, payloadAt)
     this.#reserve(writer, 0)
-    this.#writeBehind(writer, buffer.subarray(0, frameLength))
+    this.#writeAfterBatch(writer, buffer.subarray(0, frameLength))
     const wasSent = writer.socket instanceof Socket && writer.socket.writableLength === 0
     if (wasSent && buffer.length <= MAX_SPARE_BYTES) this.#spare = buffer
   }
 
-  /** Removes and returns the spare buffer, if a frame of this length fills most of it. */
+  /** Removes and returns the spare buffer, if a frame of this length fills maxLength of it. */
   #takeSpare (frameLength: number): Buffer | undefined {
     const spare = this.#spare
     if (spare === undefined || spare.length < frameLength) return undefined
@@ -166,18 +166,19 @@ export class WriteBatcher implements TickTask {
   }
 
   #view (start: number, end: number): Buffer {
-    if (start > 0 || end > MAX_VIEWED_BYTES) return this.#bytes.subarray(start, end)
+    if (start > 0 || end > MAX_CACHED_VIEW_BYTES) return this.#bytes.subarray(start, end)
     return (this.#views[end] ??= this.#bytes.subarray(0, end))
   }
 
-  /** Writes bytes. Returns false when the socket keeps a view of them. */
+  /** Writes a view of the shared buffer. Returns false if the socket still references it. */
   #write (writer: BatchWriter, bytes: Buffer): boolean {
     const { socket } = writer
-    // Waiting bytes must not keep the whole buffer. Only a socket of Node tells whether it has sent
-    // them.
-    const copied = socket.writableLength > 0 || !(socket instanceof Socket)
-    writer.write(copied ? Uint8Array.prototype.slice.call(bytes) : bytes)
-    return copied || socket.writableLength === 0
+    // A write that will be queued is copied, or it would keep the whole shared buffer alive. So is
+    // a write to a generic stream: only a `net.Socket` is known to be done with the bytes once
+    // `writableLength` is 0.
+    const mustCopy = socket.writableLength > 0 || !(socket instanceof Socket)
+    writer.write(mustCopy ? Uint8Array.prototype.slice.call(bytes) : bytes)
+    return mustCopy || socket.writableLength === 0
   }
 
   #append (data: Uint8Array): void {
@@ -185,8 +186,8 @@ export class WriteBatcher implements TickTask {
     this.#end += data.length
   }
 
-  /** Writes bytes that are too large to copy, behind the batch and in one system call with it. */
-  #writeBehind (writer: BatchWriter, data: Uint8Array): void {
+  /** Writes the current batch and then `data`, in one system call. */
+  #writeAfterBatch (writer: BatchWriter, data: Uint8Array): void {
     writer.socket.cork()
     this.flush()
     writer.write(data)
@@ -196,21 +197,21 @@ export class WriteBatcher implements TickTask {
   /** Ensures that the current batch belongs to this writer and has room. */
   #reserve (writer: BatchWriter, length: number): void {
     while (this.#writer !== writer || MAX_BATCH_BYTES - this.#end < length) {
-      // A flush may run code that begins a batch, so the condition is checked again.
-      if (this.#writer === undefined) this.#open(writer, length)
+      // A flush can run code that starts another batch, so check again after each step.
+      if (this.#writer === undefined) this.#startBatch(writer, length)
       else this.flush()
     }
   }
 
-  #open (writer: BatchWriter, length: number): void {
+  #startBatch (writer: BatchWriter, length: number): void {
     this.#writer = writer
     if (MAX_BATCH_BYTES - this.#end < length) {
       this.#bytes = Buffer.allocUnsafeSlow(MAX_BATCH_BYTES)
       this.#views = []
       this.#start = this.#end = 0
     }
-    if (this.#reads > 0 || this.#scheduled) return
-    this.#scheduled = true
+    if (this.#activeReads > 0 || this.#isScheduled) return
+    this.#isScheduled = true
     this.#loop.atEndOfTick(this)
   }
 }
