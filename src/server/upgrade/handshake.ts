@@ -5,7 +5,7 @@ import {
   FST_WEBSOCK_UNSUPPORTED_VERSION, FST_WEBSOCK_UPGRADE_REQUIRED
 } from '../errors.ts'
 import { negotiateDeflate, TOKEN, type Deflate } from '../protocol/deflate.ts'
-import { isOriginAllowed, whyRefused, type CheckOrigin } from './origin.ts'
+import { isOriginAllowed, explainRejection, type CheckOrigin } from './origin.ts'
 
 /** The options of the handshake checks. */
 export interface HandshakeOptions {
@@ -15,26 +15,26 @@ export interface HandshakeOptions {
   readonly compress: false | { readonly threshold: number }
 }
 
-/** The answers to the offers of the client, for the 101. */
+/** The subprotocol and compression settings that were negotiated for the 101 response. */
 export interface Agreement {
   readonly subprotocol: string | null
   readonly deflate: Deflate | undefined
 }
 
-/** An error that refuses an upgrade, with the headers of its answer. */
+/** An error that rejects an upgrade, with extra headers for the HTTP response. */
 export type Refusal = FastifyError & {
   readonly headers?: Readonly<Record<string, string | number>>
 }
 
 /**
- * The refusal of a request, or undefined when the request passed the checks. A promise only when
- * `checkOrigin` is a function.
+ * The error to respond with, or undefined if the request passed. It is a promise only if
+ * `checkOrigin` is an async function.
  */
-type Verdict = Refusal | undefined | Promise<Refusal | undefined>
+type CheckResult = Refusal | undefined | Promise<Refusal | undefined>
 
 /**
- * Tells whether a request asks for a WebSocket (RFC 6455 §4.2.1, 1 to 4). HTTP may ignore any other
- * upgrade (RFC 9110 §7.8).
+ * Returns true if the request asks for a WebSocket (RFC 6455 §4.2.1, items 1 to 4). A server may
+ * ignore any other upgrade (RFC 9110 §7.8).
  */
 export function isWebsocketUpgrade ({
   method,
@@ -48,8 +48,8 @@ export function isWebsocketUpgrade ({
 }
 
 /**
- * Copies the headers that the handshake uses, unchanged. An object literal, because a copy of all
- * headers costs more and runs for each upgrade.
+ * Copies the headers that the handshake needs. Listing them is faster than copying all headers, and
+ * this runs for every upgrade.
  */
 export function copyHandshake (headers: IncomingHttpHeaders): IncomingHttpHeaders {
   return {
@@ -68,13 +68,14 @@ export function copyHandshake (headers: IncomingHttpHeaders): IncomingHttpHeader
 }
 
 /**
- * Runs the checks that need only the request. `headers`: as the client sent them, see `Upgrade`.
+ * Validates the handshake and its Origin. `headers` are the original ones, before a route schema
+ * could coerce or remove any (see `Upgrade.headers`).
  */
 export function checkHandshake (
   request: FastifyRequest,
   headers: IncomingHttpHeaders,
   options: HandshakeOptions
-): Verdict {
+): CheckResult {
   const { method, httpVersion } = request.raw
   if (!isWebsocketUpgrade({ method, headers })) return upgradeRequired({ httpVersion, headers })
   if (headers['sec-websocket-version'] !== '13') {
@@ -94,35 +95,39 @@ export function checkHandshake (
     return new FST_WEBSOCK_BAD_HANDSHAKE('there is more than one Host')
   }
   if (httpVersion !== '1.1') return new FST_WEBSOCK_BAD_HANDSHAKE('HTTP must be 1.1')
-  // Node passes on the bytes after the head, so a body would be read as frames.
+  // Node passes on everything after the headers, so a body would be parsed as frames.
   if (headers['transfer-encoding'] !== undefined || (headers['content-length'] ?? '0') !== '0') {
     return new FST_WEBSOCK_BAD_HANDSHAKE('there must be no body')
   }
-  const verdict = (isAllowed: boolean): Refusal | undefined => isAllowed
-    ? undefined
-    : new FST_WEBSOCK_ORIGIN_REFUSED(
-      headers.origin?.slice(0, 200), whyRefused(options.checkOrigin, request)
-    )
-  const allowed = isOriginAllowed(options.checkOrigin, headers.origin, request)
-  return typeof allowed === 'boolean' ? verdict(allowed) : allowed.then(verdict)
+  return checkOrigin(request, headers.origin, options.checkOrigin)
 }
 
-/** Answers the offers of the client. Returns a refusal when that is not possible. */
+function checkOrigin (
+  request: FastifyRequest, origin: string | undefined, option: CheckOrigin
+): CheckResult {
+  const toResult = (isAllowed: boolean): Refusal | undefined => isAllowed
+    ? undefined
+    : new FST_WEBSOCK_ORIGIN_REFUSED(origin?.slice(0, 200), explainRejection(option, request))
+  const allowed = isOriginAllowed(option, origin, request)
+  return typeof allowed === 'boolean' ? toResult(allowed) : allowed.then(toResult)
+}
+
+/** Negotiates the subprotocol and compression. Returns an error if that fails. */
 export function agree (
   headers: IncomingHttpHeaders,
   options: HandshakeOptions
 ): Agreement | Refusal {
-  const subprotocol = agreeOnSubprotocol(headers, options)
+  const subprotocol = selectSubprotocol(headers, options)
   if (subprotocol instanceof Error) return subprotocol
-  const deflate = agreeOnDeflate(headers, options)
+  const deflate = selectDeflate(headers, options)
   return deflate instanceof Error ? deflate : { subprotocol, deflate }
 }
 
 /**
- * Selects the first configured subprotocol that the client offers, or null. Returns a refusal when
- * there is none and one is required.
+ * Selects the first configured subprotocol that the client offers. Without a match, it returns
+ * null, or an error if `requireSubprotocol` is set.
  */
-function agreeOnSubprotocol (
+function selectSubprotocol (
   headers: IncomingHttpHeaders,
   options: HandshakeOptions
 ): string | null | Refusal {
@@ -146,11 +151,8 @@ function agreeOnSubprotocol (
  */
 const BROKEN_DEFLATE = /\bOS 15_[0-3](?!\d)|\bVersion\/15\.[0-3](?!\d)/
 
-/**
- * Answers an offer of permessage-deflate. Returns a refusal when the header is malformed (RFC 6455
- * §9.1).
- */
-function agreeOnDeflate (
+/** Negotiates permessage-deflate. Returns an error if the header is malformed (RFC 6455 §9.1). */
+function selectDeflate (
   headers: IncomingHttpHeaders,
   { compress }: HandshakeOptions
 ): Agreement['deflate'] | Refusal {
@@ -161,16 +163,15 @@ function agreeOnDeflate (
   return new FST_WEBSOCK_BAD_HANDSHAKE('Sec-WebSocket-Extensions must be a list of extensions')
 }
 
-/** 426 for a GET that asks for no WebSocket. */
+/** Builds the 426 error for a plain HTTP request to a WebSocket route. */
 export function upgradeRequired ({
   httpVersion,
   headers
 }: Pick<IncomingMessage, 'httpVersion' | 'headers'>): Refusal {
-  // HTTP/2 knows neither header, and Node throws (RFC 9113 §8.2.2).
+  // HTTP/2 forbids both headers, and Node throws if they are set (RFC 9113 §8.2.2).
   if (httpVersion.startsWith('2')) return new FST_WEBSOCK_UPGRADE_REQUIRED()
-  // RFC 9110 §7.8: a sender of Upgrade lists it in Connection. Node adds no `close` to a Connection
-  // header that is set. Without `close` the socket of a client that waits for its end would stay
-  // open.
+  // A response with Upgrade must list it in Connection (RFC 9110 §7.8). Once that header is set,
+  // Node no longer adds `close`, and a client that waits for the socket to close would hang.
   const closes = httpVersion !== '1.1' || hasToken(headers.connection, 'close')
   return withHeaders(new FST_WEBSOCK_UPGRADE_REQUIRED(), {
     upgrade: 'websocket',
@@ -178,25 +179,25 @@ export function upgradeRequired ({
   })
 }
 
-/** Adds Retry-After to a refusal, in seconds (RFC 9110 §10.2.3). */
+/** Adds a Retry-After header, in seconds, to an error (RFC 9110 §10.2.3). */
 export function retryLater (error: FastifyError): Refusal {
   return withHeaders(error, { 'retry-after': 5 })
 }
 
-/** Undefined for a malformed list. Empty elements are ignored (RFC 9110 §5.6.1.2). */
+/** Returns undefined for a malformed list. Empty elements are ignored (RFC 9110 §5.6.1.2). */
 function parseSubprotocols (header: string): string[] | undefined {
   const tokens = header.split(',').map((token) => token.trim()).filter((token) => token !== '')
-  // Only ASCII, because `trim` also removes a non-breaking space.
-  const clean = /^[\t -~]*$/.test(header) && tokens.every(isToken)
-  return clean && new Set(tokens).size === tokens.length ? tokens : undefined
+  // Check the raw header for non-ASCII, because `trim` also removes non-breaking spaces.
+  const isWellFormed = /^[\t -~]*$/.test(header) && tokens.every(isToken)
+  return isWellFormed && new Set(tokens).size === tokens.length ? tokens : undefined
 }
 
 const ONE_TOKEN = new RegExp(`^${TOKEN}$`)
 
-/** Tells whether a text may be the name of a subprotocol. */
+/** Returns true if the string is an HTTP token, and so a valid subprotocol name. */
 export function isToken (text: string): boolean { return ONE_TOKEN.test(text) }
 
-/** A request of `injectWS` has no `rawHeaders`. They are names and values in turn. */
+/** `rawHeaders` alternates names and values. A request from `injectWS` has none. */
 function countHosts ({ rawHeaders = [] }: Partial<IncomingMessage>): number {
   return rawHeaders.filter((name, at) => at % 2 === 0 && /^host$/i.test(name)).length
 }

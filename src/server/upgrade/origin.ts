@@ -1,14 +1,20 @@
 import type { FastifyRequest } from 'fastify'
 
 /**
- * The origins that may connect, with the meaning of Phoenix's `check_origin`. A request without an
- * Origin header always passes.
+ * Which web origins may connect. This protects against cross-site WebSocket hijacking. A request
+ * without an Origin header, as non-browser clients send, always passes.
  *
- * `true`: the origin's host must equal the request's host (`request.hostname`, so `trustProxy`
- * applies). A list: `https://example.com`, or `//example.com` for any scheme, each with a port or
- * without. `//*.example.com` matches the domain and all its subdomains. Origins without a host are
- * listed as the client sends them: `null`, `file://`, `app://MyApp`. A function: called with each
- * Origin, only `true` allows it. `false`: any origin.
+ * - `true`: the origin's host must equal `request.hostname`, which respects `trustProxy`.
+ * - An array of origins, each with or without a port. `//example.com` matches any scheme, and
+ *   `//*.example.com` the domain and all its subdomains. List other origins exactly as the client
+ *   sends them: `null`, `file://` or `app://MyApp`.
+ * - A function that receives each origin, and allows it by returning `true`.
+ * - `false`: any origin may connect.
+ *
+ * The forms follow Phoenix's `check_origin`.
+ *
+ * @example
+ * await app.register(websock, { checkOrigin: ['https://example.com', '//*.example.org'] })
  */
 export type CheckOrigin =
   | boolean
@@ -16,10 +22,10 @@ export type CheckOrigin =
   | ((origin: string, request: FastifyRequest) => boolean | Promise<boolean>)
 
 interface AllowedOrigin {
-  /** With its colon, as in URL. Undefined: any. */
+  /** The scheme with its colon, as in `URL`. Undefined matches any scheme. */
   readonly protocol: string | undefined
   readonly hostname: string
-  /** Undefined: any. */
+  /** Undefined matches any port. */
   readonly port: string | undefined
   readonly subdomains: boolean
 }
@@ -31,14 +37,14 @@ const DEFAULT_PORTS: Readonly<Record<string, string | undefined>> = {
   'wss:': '443'
 }
 
-/** Tells whether `checkOrigin` allows the Origin of this request. */
+/** Returns true if `checkOrigin` allows the Origin of this request. */
 export function isOriginAllowed (
   check: CheckOrigin,
   origin: string | undefined,
   request: FastifyRequest
 ): boolean | Promise<boolean> {
   if (origin === undefined || check === false) return true
-  if (typeof check === 'function') return ask(check, origin, request)
+  if (typeof check === 'function') return callOriginCheck(check, origin, request)
   const url = parseUrl(origin)
   if (check === true) {
     return url !== undefined && url.hostname === parseUrl(`http://${request.hostname}`)?.hostname
@@ -49,27 +55,27 @@ export function isOriginAllowed (
   )
 }
 
-/** Completes "`checkOrigin` …" for an origin that it does not allow. */
-export function whyRefused (check: CheckOrigin, { hostname }: FastifyRequest): string {
+/** Says why an origin was rejected. The result follows "`checkOrigin`" in the error message. */
+export function explainRejection (check: CheckOrigin, { hostname }: FastifyRequest): string {
   if (typeof check === 'function') return 'did not return true for it'
   if (check !== true) return 'does not list it'
   return `is true, and the host of this request is ${hostname.slice(0, 200)}. List the origin ` +
     'there, or let the proxy pass on the host'
 }
 
-/** Tells whether this is a valid entry of a `checkOrigin` list. */
+/** Returns true if the string is a valid entry of a `checkOrigin` array. */
 export function isOriginEntry (entry: string): boolean {
   return OPAQUE.test(entry) || parseAllowedOrigin(entry) !== undefined
 }
 
-/** Matches `null` and a scheme without a host. The origin of a web page always has a host. */
+/** Matches origins without a host: `null`, or a non-web scheme alone, such as `file://`. */
 const OPAQUE = /^(null|(?!https?:|wss?:)[a-z][a-z0-9+.-]*:\/\/)$/i
 
 function isSameOpaque (origin: string, entry: string): boolean {
   return OPAQUE.test(entry) && entry.toLowerCase() === origin.toLowerCase()
 }
 
-/** Parses one entry of a list. Returns undefined when it is invalid. */
+/** Parses an entry of a `checkOrigin` array. Returns undefined if it is invalid. */
 function parseAllowedOrigin (entry: string): AllowedOrigin | undefined {
   const [, protocol, wildcard, rest] =
     /^([a-z][a-z0-9+.-]*:)?\/\/(\*\.)?([^/?#@*]+)$/i.exec(entry) ?? []
@@ -77,39 +83,39 @@ function parseAllowedOrigin (entry: string): AllowedOrigin | undefined {
   const url = parseUrl(`http://${rest}`)
   if (url === undefined) return undefined
   const scheme = protocol?.toLowerCase()
-  // The URL class drops port 80, the default of http.
+  // Read the port from the entry, because `URL` drops port 80 as the default of http.
   const port =
     /:(\d+)$/.exec(rest)?.[1] ?? (scheme === undefined ? undefined : DEFAULT_PORTS[scheme])
   return { protocol: scheme, hostname: url.hostname, port, subdomains: wildcard !== undefined }
 }
 
 /**
- * Calls the function of `checkOrigin`. Only `true` allows the request. An error of the function
- * goes to the error handler; a falsy error refuses the request, because Fastify takes a falsy error
- * for none.
+ * Calls a `checkOrigin` function. Only `true` allows the request. What it throws goes to Fastify's
+ * error handler. A falsy exception rejects the origin instead, because Fastify would treat it as
+ * success.
  */
-function ask (
+function callOriginCheck (
   check: Extract<CheckOrigin, (...args: never) => unknown>,
   origin: string,
   request: FastifyRequest
 ): boolean | Promise<boolean> {
-  const refuse = (error: unknown): boolean => {
+  const handleError = (error: unknown): boolean => {
     if (error) throw error
     return false
   }
   try {
-    const answer = check(origin, request)
-    return answer instanceof Promise
-      ? answer.then((allowed) => allowed === true, refuse)
-      : answer === true
+    const result = check(origin, request)
+    return result instanceof Promise
+      ? result.then((allowed) => allowed === true, handleError)
+      : result === true
   } catch (error) {
-    return refuse(error)
+    return handleError(error)
   }
 }
 
 function matches (origin: URL, allowed: AllowedOrigin | undefined): boolean {
   if (allowed === undefined) return false
-  // The URL class lowercases a host only for the schemes it knows, so not in app://MyApp.
+  // `URL` lowercases the host only for well-known schemes, so not in app://MyApp.
   const hostname = origin.hostname.toLowerCase()
   const port = origin.port === '' ? DEFAULT_PORTS[origin.protocol] : origin.port
   return (
@@ -121,19 +127,14 @@ function matches (origin: URL, allowed: AllowedOrigin | undefined): boolean {
 }
 
 /**
- * Parses an origin: scheme, host and port, nothing else (RFC 6454 §6.2). Returns undefined for
- * `null`.
+ * Parses an origin: a scheme, host and port, and nothing else (RFC 6454 §6.2). Returns undefined
+ * for anything else, including `null`.
  */
 function parseUrl (text: string): URL | undefined {
   if (!URL.canParse(text)) return undefined
   const url = new URL(text)
-  const bare = url.pathname === '/' || url.pathname === ''
-  return bare &&
-    url.hostname !== '' &&
-    url.username === '' &&
-    url.password === '' &&
-    url.search === '' &&
-    url.hash === ''
-    ? url
-    : undefined
+  const hasNoPath = url.pathname === '/' || url.pathname === ''
+  const hasNoCredentials = url.username === '' && url.password === ''
+  const hasNoSuffix = url.search === '' && url.hash === ''
+  return url.hostname !== '' && hasNoPath && hasNoCredentials && hasNoSuffix ? url : undefined
 }

@@ -10,22 +10,20 @@ type Emit = (this: Server, event: string, ...args: unknown[]) => boolean
 const placeholder = (): void => {}
 
 /**
- * The other 'upgrade' listeners of the server: proxies, socket.io, ws servers.
+ * Lets this plugin share a server with other 'upgrade' listeners, such as proxies, socket.io or ws
+ * servers. It patches the server in two ways:
  *
- * All changes that this library makes to the server are here.
- *
- * `emit`: a listener cannot keep an upgrade from the other listeners. So this class takes each
- * upgrade before any listener is called.
- *
- * `shouldUpgradeCallback` (Node 22.21 and later): without other listeners, a request that offers
- * another protocol stays an HTTP request.
+ * - `emit` is wrapped, because an event listener cannot stop other listeners from also handling an
+ *   upgrade. The wrapper intercepts each upgrade before any listener sees it.
+ * - `shouldUpgradeCallback` (Node 22.21 and later) is wrapped so that, without other listeners, a
+ *   request that offers another protocol remains an ordinary HTTP request.
  */
 export class OtherListeners {
   readonly #server: Server
   readonly #waiting: WaitingSockets
   readonly #emit: Emit
 
-  /** `receive` is called for each upgrade of the server, in place of its listeners. */
+  /** `receive` is called for each upgrade, instead of the server's listeners. */
   constructor (server: Server, waiting: WaitingSockets, receive: UpgradeListener) {
     this.#server = server
     this.#waiting = waiting
@@ -36,25 +34,25 @@ export class OtherListeners {
       return true
     }
     server.on('upgrade', placeholder)
-    this.#keepOffersInHttp()
+    this.#keepOtherProtocolsInHttp()
   }
 
+  /** True if the server has an 'upgrade' listener besides this plugin's placeholder. */
   get present (): boolean {
     return this.#server.listenerCount('upgrade') > 1
   }
 
   /**
-   * Emits an upgrade to the other listeners. A socket that no listener answers is destroyed after
-   * `upgradeTimeoutMs`.
+   * Emits an upgrade to the other listeners. If none of them responds within `upgradeTimeoutMs`,
+   * the socket is destroyed.
    */
   handOver (request: IncomingMessage, socket: Duplex, head: Buffer): void {
     const written = bytesWritten(socket)
     this.#waiting.add(socket, () => {
-      // Other streams have no `bytesWritten`, so it is unknown whether they were answered.
+      // A generic stream has no `bytesWritten`. It may have been answered, so it is left open.
       if (written !== undefined && bytesWritten(socket) === written) socket.destroy()
     })
-    // Some listeners count the listeners: @fastify/http-proxy answers 404 only when it is the only
-    // one.
+    // Hide the placeholder: @fastify/http-proxy responds with 404 only if it is the sole listener.
     this.#server.off('upgrade', placeholder)
     try {
       this.#emit.call(this.#server, 'upgrade', request, socket, head)
@@ -63,7 +61,7 @@ export class OtherListeners {
     }
   }
 
-  #keepOffersInHttp (): void {
+  #keepOtherProtocolsInHttp (): void {
     const server = this.#server as Server & {
       shouldUpgradeCallback?: (request: IncomingMessage) => boolean
     }

@@ -4,14 +4,14 @@ import type { FastifyReply } from 'fastify'
 import type { Agreement } from './handshake.ts'
 import type { Upgrade } from './upgrade.ts'
 
-/** RFC 6455 §1.3. */
+/** The constant that is hashed with the key of the client (RFC 6455 §1.3). */
 const GUID = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11'
 
 /**
- * Sends the 101 (RFC 6455 §4.2.2). When the client is gone, destroys the socket and returns false.
- * `headerLines`: headers that hooks have set.
+ * Sends the 101 Switching Protocols response (RFC 6455 §4.2.2), including the `headerLines` that
+ * hooks have set. If the client has disconnected, destroys the socket and returns false.
  *
- * The caller must create the connection in the same tick, or bytes of the client are lost.
+ * The caller must create the connection in the same tick, or incoming bytes are lost.
  */
 export function switchProtocols (
   upgrade: Upgrade,
@@ -39,21 +39,21 @@ export function switchProtocols (
   return true
 }
 
-/** RFC 6455 §4.2.2, 5.4. */
+/** Computes the Sec-WebSocket-Accept header (RFC 6455 §4.2.2, step 5.4). */
 function acceptKey (key: string | undefined): string {
   return createHash('sha1').update(`${key ?? ''}${GUID}`).digest('base64')
 }
 
-// Hop-by-hop headers (RFC 9110 §7.6.1), headers of the handshake, and headers of a body: a 101 has
-// none.
+// Headers that hooks cannot set on the 101: hop-by-hop headers (RFC 9110 §7.6.1), those of the
+// handshake itself, and those that describe a body.
 const NOT_ON_101 = new RegExp(`^(${[
   'connection', 'keep-alive', 'proxy-connection', 'te', 'trailer', 'transfer-encoding', 'upgrade',
   'content-(type|length|encoding|language|location|range)', 'sec-websocket-.*'
 ].join('|')})$`, 'i')
 
 /**
- * The headers set so far on `reply` and on `reply.raw`, one line each. Throws for an invalid name
- * or value, such as a value with a line break.
+ * Formats the headers that were set on `reply` or `reply.raw`, one per line. Throws for an invalid
+ * name or value, such as a value with a line break.
  */
 export function toHeaderLines (reply: FastifyReply): string[] {
   const lines: string[] = []

@@ -8,69 +8,74 @@ import { OtherListeners } from './other-listeners.ts'
 import { emitDrain, Upgrade, type UpgradeContext } from './upgrade.ts'
 import { WaitingSockets } from './waiting-sockets.ts'
 
-type Tracked = IncomingMessage & { [key: symbol]: Upgrade | undefined }
+type TrackedRequest = IncomingMessage & { [key: symbol]: Upgrade | undefined }
 /** Node keeps the response that a socket is sending in this property. */
-type Answered = Duplex & { readonly _httpMessage?: ServerResponse | null }
+type HttpSocket = Duplex & { readonly _httpMessage?: ServerResponse | null }
 
 /**
- * Receives every upgrade of the server. An upgrade of a websocket route goes to @fastify/websocket,
- * which routes it. Any other goes to the other 'upgrade' listeners of the server or, without such
- * listeners, back to HTTP. Each upgrade has a time limit.
+ * Receives every upgrade request of the server, and decides who handles it.
+ *
+ * An upgrade for a WebSocket route goes to @fastify/websocket, which runs it through Fastify's
+ * router and hooks. Any other goes to the server's other 'upgrade' listeners or, if there are none,
+ * is handled as plain HTTP. Each of these paths has a timeout.
  */
 export class UpgradeGate {
   /**
-   * The `server` option of @fastify/websocket. It emits the upgrades that @fastify/websocket may
-   * route, also those of `websocket: true` routes. `injectWS` emits on it too.
+   * Passed to @fastify/websocket as its `server` option, so that it sees only the upgrades that it
+   * should route, including those of `websocket: true` routes. `injectWS` emits on it too.
    */
   readonly upgrades: EventEmitter = new EventEmitter()
   /**
-   * Tells whether a request is for a websocket route. Must be set when all routes are declared.
-   * Called only when the server has other 'upgrade' listeners.
+   * Returns true if the request matches a WebSocket route. The plugin sets it once all routes are
+   * declared. It is called only if the server has other 'upgrade' listeners.
    */
   isRouted: (request: IncomingMessage) => boolean = () => false
   readonly #server: Server
   readonly #app: UpgradeContext
   readonly #others: OtherListeners
-  /** The entries are emptied on removal, as those of `ConnectionRegistry` are. */
-  readonly #open = new Set<{ upgrade: Upgrade | undefined }>()
   /**
-   * The property of a request that holds its upgrade. Not a WeakMap: a young collection of V8 keeps
-   * the values of a WeakMap, and an upgrade refers to its request and socket. All of them would be
-   * promoted to the old generation.
+   * Upgrades in progress. An entry is cleared on removal, for the reason in `ConnectionRegistry`.
+   */
+  readonly #pending = new Set<{ upgrade: Upgrade | undefined }>()
+  /**
+   * The key under which a request holds its upgrade. A WeakMap would be cleaner, but V8's minor
+   * garbage collection keeps WeakMap values alive, so every upgrade with its request and socket
+   * would be promoted to the old generation.
    */
   readonly #key = Symbol('fastify-websock.upgrade')
   readonly #waiting: WaitingSockets
-  #closing = false
+  #isClosing = false
 
   constructor (server: Server, app: UpgradeContext) {
     this.#server = server
     this.#app = app
     this.#waiting = new WaitingSockets(app)
     this.#others = new OtherListeners(server, this.#waiting, (request, socket, head) => {
-      this.#afterAnswers(socket, () => this.#enter(request, socket, head))
+      this.#afterPipelinedResponses(socket, () => this.#dispatch(request, socket, head))
     })
     this.upgrades.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) =>
-      this.#enterInjected(request, socket, head)
+      this.#trackInjected(request, socket, head)
     )
   }
 
-  /** The number of upgrades without an answer, or whose socket is not closed yet. */
-  get pending (): number { return this.#open.size }
+  /** The number of upgrades that await a response, or were rejected and are still closing. */
+  get pending (): number { return this.#pending.size }
 
+  /** Returns the upgrade of a request, or undefined for a plain HTTP request. */
   find (request: IncomingMessage): Upgrade | undefined {
-    return (request as Tracked)[this.#key]
+    return (request as TrackedRequest)[this.#key]
   }
 
-  /** Refuses new upgrades with 503 from now on, and at once those that wait for a hook. */
+  /** Responds with 503 to all future upgrades, and to those that are still waiting for a hook. */
   close (): void {
-    this.#closing = true
+    this.#isClosing = true
     this.#waiting.close()
-    for (const { upgrade } of this.#open) upgrade?.refuse(draining())
+    for (const { upgrade } of this.#pending) upgrade?.refuse(drainingError())
   }
 
   /** Waits for the responses to the requests that the client pipelined before this upgrade. */
-  #afterAnswers (socket: Duplex, next: () => void): void {
-    const response = (socket as Answered)._httpMessage
+  #afterPipelinedResponses (socket: Duplex, next: () => void): void {
+    const response = (socket as HttpSocket)._httpMessage
     if (!response) return next()
     const drain = (): void => emitDrain(response)
     socket.on('drain', drain)
@@ -78,27 +83,27 @@ export class UpgradeGate {
     response.once('close', () => {
       release()
       socket.off('drain', drain)
-      if (!socket.destroyed) this.#afterAnswers(socket, next)
+      if (!socket.destroyed) this.#afterPipelinedResponses(socket, next)
     })
   }
 
-  #enter (request: IncomingMessage, socket: Duplex, head: Buffer): void {
+  #dispatch (request: IncomingMessage, socket: Duplex, head: Buffer): void {
     const isWebsocket = isWebsocketUpgrade(request)
     if (this.#others.present && !(isWebsocket && this.isRouted(request))) {
       return this.#others.handOver(request, socket, head)
     }
-    const whole = hasAllHeaders(this.#server, request)
-    if (whole && !isWebsocket && !hasBody(request)) {
+    const isComplete = hasAllHeaders(this.#server, request)
+    if (isComplete && !isWebsocket && !hasBody(request)) {
       return replayAsHttp(this.#server, request, socket, head)
     }
     const upgrade = this.#track(request, socket, head)
-    if (!whole) upgrade.refuse(new FST_WEBSOCK_TOO_MANY_HEADERS())
+    if (!isComplete) upgrade.refuse(new FST_WEBSOCK_TOO_MANY_HEADERS())
     else if (!upgrade.over) this.upgrades.emit('upgrade', request, socket, head)
   }
 
-  #enterInjected (request: IncomingMessage, socket: Duplex, head: Buffer): void {
+  #trackInjected (request: IncomingMessage, socket: Duplex, head: Buffer): void {
     if (this.find(request) !== undefined) return
-    // The request of `injectWS` has no host, and a number as its version.
+    // `injectWS` sets no Host header, and passes the version as a number.
     request.headers.host ??= 'localhost'
     request.headers['sec-websocket-version'] = String(request.headers['sec-websocket-version'])
     this.#track(request, socket, head)
@@ -108,42 +113,42 @@ export class UpgradeGate {
     const entry: { upgrade: Upgrade | undefined } = { upgrade: undefined }
     const upgrade = new Upgrade(request, socket, head, this.#app, () => {
       entry.upgrade = undefined
-      this.#open.delete(entry)
+      this.#pending.delete(entry)
     })
     entry.upgrade = upgrade
-    ;(request as Tracked)[this.#key] = upgrade
-    this.#open.add(entry)
-    // Fastify answers by itself while it closes, without hooks and without Retry-After.
-    if (this.#closing) upgrade.refuse(draining())
+    ;(request as TrackedRequest)[this.#key] = upgrade
+    this.#pending.add(entry)
+    // While closing, Fastify would send its own 503, which skips hooks and lacks Retry-After.
+    if (this.#isClosing) upgrade.refuse(drainingError())
     return upgrade
   }
 }
 
-const draining = (): Refusal => retryLater(new FST_WEBSOCK_DRAINING())
+const drainingError = (): Refusal => retryLater(new FST_WEBSOCK_DRAINING())
 
 /**
- * Tells whether `request` has all the headers that the client sent. Node silently drops headers
- * beyond `maxHeadersCount`, and Origin or Content-Length may be among them. Such a request can
- * neither be checked nor be given back to HTTP.
+ * Returns false if headers may be missing. Node silently drops those beyond `maxHeadersCount`,
+ * possibly Origin or Content-Length, so such a request is safe neither to check nor to replay.
  */
 function hasAllHeaders (server: Server, request: IncomingMessage): boolean {
-  // The default of Node (lib/_http_common.js): 2 000 names and values.
-  const most = server.maxHeadersCount ?? 1000
-  return most === 0 || request.rawHeaders.length < most * 2
+  // Node's default (lib/_http_common.js) is 2,000 entries, counting names and values.
+  const maxHeaders = server.maxHeadersCount ?? 1000
+  return maxHeaders === 0 || request.rawHeaders.length < maxHeaders * 2
 }
 
 /**
- * Tells whether Node has begun to read a body for the request (Node 26). Then the request gets an
- * answer, and TCP is closed. In earlier versions the body follows the head, unread.
+ * Returns true if Node has started to read a request body, as Node 26 does. Such a request cannot
+ * be replayed, so it gets one response and the socket is closed. Earlier versions leave the body
+ * unread on the socket.
  */
 function hasBody ({ complete, readableLength }: IncomingMessage): boolean {
   return !complete || readableLength > 0
 }
 
 /**
- * Gives a request back to the HTTP server, without its Upgrade header. Because the server has an
- * 'upgrade' listener, Node takes each request with that header out of HTTP, also one that offers
- * another protocol (h2c of curl, for example).
+ * Feeds a request back to the HTTP server without its Upgrade header. Once a server has an
+ * 'upgrade' listener, Node detaches every request with that header from HTTP handling, even one
+ * that merely offers another protocol, such as curl's h2c.
  */
 function replayAsHttp (
   server: Server,
@@ -157,7 +162,7 @@ function replayAsHttp (
     if (name.toLowerCase() !== 'upgrade') lines.push(`${name}: ${request.rawHeaders[i + 1] ?? ''}`)
   }
   socket.unshift(Buffer.concat([Buffer.from(lines.join('\r\n') + '\r\n\r\n', 'latin1'), head]))
-  // Node's documentation allows users to emit 'connection' to give the server a socket. TLS is
-  // decrypted already.
+  // Emitting 'connection' is Node's documented way to inject a socket. A TLS socket is already
+  // decrypted, so it enters at 'secureConnection'.
   server.emit(server instanceof TlsServer ? 'secureConnection' : 'connection', socket)
 }

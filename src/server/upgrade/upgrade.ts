@@ -17,7 +17,7 @@ export interface UpgradeTimeouts {
   readonly closeTimeoutMs: number
 }
 
-/** The objects of the app that upgrades use. */
+/** The parts of the app that upgrades need. */
 export interface UpgradeContext {
   readonly timeouts: UpgradeTimeouts
   readonly loop: EventLoop
@@ -25,31 +25,33 @@ export interface UpgradeContext {
 }
 
 /**
- * One upgrade: from the request until the 101, or until the refusal has reached the client and the
- * socket is closed.
+ * Tracks one upgrade from the request until the 101 is sent, or until the client has received a
+ * rejection and the socket is closed.
  *
- * Sets the time limits of the hooks and closes the socket after the answer, because neither Fastify
- * nor Node does so for an upgrade. All changes that this library makes to Node's responses are
- * here: the HTTP server does not watch the socket of an upgrade.
+ * Node's HTTP server stops managing a socket once it emits 'upgrade', and Fastify does not take
+ * over. So this class times out slow hooks, forwards 'drain' to the response, and closes the socket
+ * after a rejection. All changes that this library makes to Node's response objects are here.
+ *
+ * A successful upgrade calls `answerWith`, `setRoute`, `admit`, `takeAgreement` and `accept`.
  */
 export class Upgrade implements TurnTask {
   /**
-   * The headers of the handshake as the client sent them. A schema of the route may convert the
-   * headers of the request, or remove some.
+   * The handshake headers as the client sent them. The route's schema may coerce or remove those of
+   * the request.
    */
   readonly headers: IncomingHttpHeaders
   readonly #app: UpgradeContext
   readonly #onEnd: () => void
-  /** Set while the next answer is the 101. */
+  /** Set while the response that is being prepared is the 101. */
   #agreement: Agreement | undefined
   #route = ''
-  /** Of the error that is answered. */
-  #code = ''
+  /** The code of the error that rejected the upgrade, for telemetry. */
+  #errorCode = ''
   #timeouts: UpgradeTimeouts
-  /** The response with which hooks and handlers answer before the 101. */
+  /** The response object that hooks and error handlers use before the 101. */
   #response: ServerResponse | undefined
   #timer: TimeLimit | undefined
-  #over = false
+  #isOver = false
 
   constructor (
     readonly request: IncomingMessage,
@@ -62,107 +64,105 @@ export class Upgrade implements TurnTask {
     this.#app = app
     this.#onEnd = onEnd
     this.#timeouts = app.timeouts
-    socket.on('error', destroy).on('close', this.#end).on('drain', this.#drain)
+    socket.on('error', destroy).on('close', this.#finish).on('drain', this.#onDrain)
     app.loop.atEndOfTurn(this)
   }
 
-  /** Starts the time limit. Most upgrades are over by the end of their turn, and need no timer. */
+  /** Starts the timeout. Most upgrades finish within one event loop turn and never need it. */
   endTurn (): void {
-    if (this.#over || this.#timer !== undefined) return
-    this.#restart(this.#timeOut, this.#timeouts.upgradeTimeoutMs)
+    if (this.#isOver || this.#timer !== undefined) return
+    this.#restartTimer(this.#onTimeout, this.#timeouts.upgradeTimeoutMs)
   }
 
-  /**
-   * True when hooks cannot answer any more: the upgrade is refused, upgraded, or closed by the
-   * client.
-   */
+  /** True once hooks can no longer respond: the upgrade was accepted, rejected or aborted. */
   get over (): boolean {
-    return this.#over
+    return this.#isOver
   }
 
-  /** Must be called when @fastify/websocket has created the response. */
+  /** Adopts the response object. Must be called as soon as @fastify/websocket has created it. */
   answerWith (response: ServerResponse): void {
     this.#response = response
-    // @fastify/websocket has added one, and removes it only when it sends the 101 itself.
+    // @fastify/websocket adds an 'error' listener, and removes it only if it sends the 101 itself.
     const listeners = this.socket.listeners('error') as Array<() => void>
     for (const foreign of listeners.slice(listeners.lastIndexOf(destroy) + 1)) {
       this.socket.off('error', foreign)
     }
-    // The socket is closed after any answer but the 101. Node writes `Connection: close` then. The
-    // header itself would cost 3 % of an upgrade: it is set, and read again for the 101.
+    // Any response but the 101 closes the socket, and this makes Node send `Connection: close`.
+    // Setting that header directly would slow every upgrade by 3%, since the 101 reads it back.
     response.shouldKeepAlive = false
-    response.once('finish', () => { if (!this.#over) this.#hangUp(response.statusCode) })
+    response.once('finish', () => { if (!this.#isOver) this.#closeAfterRejection(response.statusCode) })
   }
 
-  /** Makes the next answer the 101. Called when the route's handler was reached. */
+  /** Marks the next response as the 101. Called when the request reaches the route's handler. */
   admit (reply: FastifyReply, agreement: Agreement): void {
     this.#agreement = agreement
-    // Not with `reply.code`: Fastify uses the status of an error only when `reply.code` was not
-    // called.
+    // Avoid `reply.code`: once it is called, Fastify ignores the status code of a later error.
     reply.raw.statusCode = 101
   }
 
-  /** Takes the 101 back, because an error is answered. */
+  /** Undoes `admit`, because an error response is sent instead. */
   withdraw (reply: FastifyReply, error: Error): void {
-    this.#code = codeOf(error)
+    this.#errorCode = codeOf(error)
     if (this.#agreement !== undefined && reply.statusCode === 101) reply.raw.statusCode = 200
     this.#agreement = undefined
   }
 
   /**
-   * Returns the agreement, once, when the current answer is the 101, and not an answer of an onSend
-   * hook.
+   * Returns the negotiated settings if the current response is still the 101, and undefined if an
+   * onSend hook has replaced it. Later calls return undefined.
    */
   takeAgreement (reply: FastifyReply): Agreement | undefined {
     const agreement = this.#agreement
     this.#agreement = undefined
-    // A hook that writes an answer itself has changed the status.
+    // A hook that wrote to `reply.raw` has changed the status, but the caller must still find out
+    // that the handshake was cut short.
     return reply.statusCode === 101 || reply.raw.headersSent ? agreement : undefined
   }
 
   /**
-   * Sets the route and its time limits. When its `upgradeTimeoutMs` differs from the plugin's, the
-   * time starts again from now.
+   * Applies the matched route and its timeouts. If its `upgradeTimeoutMs` differs from the
+   * plugin's, the timeout restarts.
    */
   setRoute (url: string, timeouts: UpgradeTimeouts): void {
     this.#route = url
-    if (this.#over) return
+    if (this.#isOver) return
     const { upgradeTimeoutMs } = timeouts
     if (this.#timer !== undefined && upgradeTimeoutMs !== this.#timeouts.upgradeTimeoutMs) {
-      this.#restart(this.#timeOut, upgradeTimeoutMs)
+      this.#restartTimer(this.#onTimeout, upgradeTimeoutMs)
     }
     this.#timeouts = timeouts
   }
 
   /**
-   * Removes all listeners from the socket, and the response: the socket would keep it in memory,
-   * and it would emit 'close' when the socket closes. Called when the 101 has been written.
+   * Releases the socket after the 101 has been written. The response is detached too, or the socket
+   * would keep it in memory, and it would emit 'close' when the connection ends.
    */
   accept (): void {
-    this.socket.off('error', destroy).off('close', this.#end).off('drain', this.#drain)
+    this.socket.off('error', destroy).off('close', this.#finish).off('drain', this.#onDrain)
     this.#response?.detachSocket(this.socket as never)
-    this.#end()
+    this.#finish()
   }
 
   /**
-   * Answers without Fastify and closes the socket, unless an answer has begun.
+   * Writes an error response directly, bypassing Fastify, and closes the socket. If a response has
+   * already begun, it only starts the close timer.
    *
-   * A hook that answers later writes into a response whose socket is closed, as if the client had
-   * closed it. With the real socket, a second head would throw an exception that nothing catches.
-   * Without any socket, a stream that a hook sends would stay open for ever.
+   * A hook may still respond later, so its response is given a closed dummy socket, as if the
+   * client had disconnected. With the real socket, a second status line would throw an uncaught
+   * exception. With no socket, a stream that the hook sends would stay open forever.
    */
   refuse (error: Refusal): void {
-    if (this.#over) return
-    if (this.#response?.headersSent === true) return this.#limitClose()
+    if (this.#isOver) return
+    if (this.#response?.headersSent === true) return this.#startCloseTimer()
     if (this.#response !== undefined) {
       this.#response.detachSocket(this.socket as never)
-      const nowhere = new PassThrough()
-      this.#response.assignSocket(nowhere as never)
-      nowhere.destroy()
+      const closedSocket = new PassThrough()
+      this.#response.assignSocket(closedSocket as never)
+      closedSocket.destroy()
     }
-    this.#over = true
+    this.#isOver = true
     const status = error.statusCode ?? 503
-    this.#code = codeOf(error)
+    this.#errorCode = codeOf(error)
     const body = JSON.stringify({
       statusCode: status,
       code: error.code,
@@ -178,53 +178,54 @@ export class Upgrade implements TurnTask {
       '',
       body
     ].join('\r\n'))
-    this.#hangUp(status)
+    this.#closeAfterRejection(status)
   }
 
   /**
-   * Ends the socket and reads on until the client ends it too. A socket that is destroyed with
-   * unread bytes sends a TCP reset, and the client may lose the refusal (RFC 9112 §9.6).
+   * Half-closes the socket and keeps reading until the client closes too. Destroying a socket with
+   * unread bytes sends a TCP reset, which can discard the response (RFC 9112 §9.6).
    */
-  #hangUp (statusCode: number): void {
+  #closeAfterRejection (statusCode: number): void {
     const { request } = this
     this.#app.telemetry.upgradeRefused({
-      request, route: this.#route, statusCode, code: this.#code
+      request, route: this.#route, statusCode, code: this.#errorCode
     })
-    this.#limitClose()
+    this.#startCloseTimer()
     this.socket.once('end', destroy).end().resume()
   }
 
-  #limitClose (): void {
-    this.#restart(() => this.socket.destroy(), this.#timeouts.closeTimeoutMs)
-    // An open socket keeps the process alive. A stream of `injectWS` need not, and never ends.
+  #startCloseTimer (): void {
+    this.#restartTimer(() => this.socket.destroy(), this.#timeouts.closeTimeoutMs)
+    // A real socket keeps the process alive anyway. An `injectWS` stream never ends, and must not
+    // keep it alive through this timer.
     this.#timer?.unref()
   }
 
-  #restart (task: () => void, ms: number): void {
+  #restartTimer (task: () => void, ms: number): void {
     this.#timer?.stop()
     this.#timer = new TimeLimit(this.#app.loop, ms, task)
   }
 
-  readonly #timeOut = (): void => {
+  readonly #onTimeout = (): void => {
     this.refuse(new FST_WEBSOCK_UPGRADE_TIMEOUT(this.#timeouts.upgradeTimeoutMs))
   }
 
-  readonly #drain = (): void => { if (this.#response) emitDrain(this.#response) }
+  readonly #onDrain = (): void => { if (this.#response) emitDrain(this.#response) }
 
-  readonly #end = (): void => {
-    this.#over = true
+  readonly #finish = (): void => {
+    this.#isOver = true
     this.#timer?.stop()
     this.#onEnd()
   }
 }
 
 /**
- * Continues a response that waits for its socket. The HTTP server does so at each 'drain' event of
- * the socket, but not after 'upgrade'.
+ * Resumes a response that is blocked by backpressure. The HTTP server normally forwards the
+ * socket's 'drain' event, but stops doing so after 'upgrade'.
  */
 export function emitDrain (response: ServerResponse): void { response.emit('drain') }
 
-/** The usual case of a header name, for clients that compare it. */
+/** Capitalizes a header name, for clients that compare names case-sensitively. */
 function titleCase (name: string): string {
   return name.replace(/\b[a-z]/g, (letter) => letter.toUpperCase())
 }

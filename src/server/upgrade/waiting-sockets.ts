@@ -2,11 +2,14 @@ import type { Duplex } from 'node:stream'
 import { TimeLimit } from '../event-loop.ts'
 import type { UpgradeContext } from './upgrade.ts'
 
-/** Sockets of upgrades that wait for others. Node does not watch them any more. */
+/**
+ * Times out upgrade sockets that are waiting for another 'upgrade' listener, or for the response to
+ * an earlier pipelined request. Node no longer manages these sockets.
+ */
 export class WaitingSockets {
   readonly #app: UpgradeContext
-  /** One function for each socket. It sets the time left. */
-  readonly #limits = new Set<(ms: number) => void>()
+  /** For each socket, a function that restarts its timer. */
+  readonly #timerSetters = new Set<(ms: number) => void>()
   #isClosing = false
 
   constructor (app: UpgradeContext) {
@@ -14,40 +17,40 @@ export class WaitingSockets {
   }
 
   /**
-   * Calls `end` when a socket has waited for `upgradeTimeoutMs`. Adds an 'error' listener, because
-   * a reset of a socket without one would end the process. Returns a function that ends the wait.
+   * Calls `onTimeout` after `upgradeTimeoutMs`, and returns a function that cancels the wait.
+   * Meanwhile it handles socket errors, because an unhandled TCP reset would crash the process.
    */
-  add (socket: Duplex, end: () => void): () => void {
+  add (socket: Duplex, onTimeout: () => void): () => void {
     let timer: TimeLimit | undefined
-    const limit = (ms: number): void => {
+    const setTimer = (ms: number): void => {
       timer?.stop()
       timer = new TimeLimit(this.#app.loop, ms, () => {
         release()
-        end()
+        onTimeout()
       })
     }
     const release = (): void => {
       timer?.stop()
-      this.#limits.delete(limit)
+      this.#timerSetters.delete(setTimer)
       socket.off('close', release)
       // The 'error' event of a destroyed socket may still follow.
       if (!socket.destroyed) socket.off('error', destroy)
     }
     socket.on('error', destroy).on('close', release)
-    this.#limits.add(limit)
+    this.#timerSetters.add(setTimer)
     const { closeTimeoutMs, upgradeTimeoutMs } = this.#app.timeouts
-    limit(this.#isClosing ? closeTimeoutMs : upgradeTimeoutMs)
+    setTimer(this.#isClosing ? closeTimeoutMs : upgradeTimeoutMs)
     return release
   }
 
-  /** Called when the server closes. These and later sockets have `closeTimeoutMs` left. */
+  /** Called on shutdown. Current and future sockets get only `closeTimeoutMs` from here on. */
   close (): void {
     this.#isClosing = true
-    for (const limit of this.#limits) limit(this.#app.timeouts.closeTimeoutMs)
+    for (const setTimer of this.#timerSetters) setTimer(this.#app.timeouts.closeTimeoutMs)
   }
 }
 
-/** The 'error' listener of a socket. */
+/** An event listener that destroys the socket that emitted the event. */
 export function destroy (this: Duplex): void {
   this.destroy()
 }
