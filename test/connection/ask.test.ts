@@ -1,12 +1,13 @@
-import { setImmediate as turn, setTimeout as later } from 'node:timers/promises'
+import { setTimeout as later } from 'node:timers/promises'
 import { Type } from '@fastify/type-provider-typebox'
 import { decode, encode } from '@msgpack/msgpack'
 import t from 'tap'
 import {
-  typed, type BinaryCodec, type MixedCodec, type TextCodec, type WebsocketOptions
+  typed, type BinaryCodec, type MixedCodec, type TextCodec, type WebsocketContext,
+  type WebsocketOptions
 } from '../../src/index.ts'
 import { connect, connectAndSend, type Client } from '../helpers/client.ts'
-import { startServer, type Teardown, type TestServer } from '../helpers/server.ts'
+import { startServer, startUntyped, type Teardown, type TestServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 
 const Do = Type.Object({ event: Type.Literal('do'), what: Type.String() })
@@ -25,7 +26,7 @@ const schema = {
 interface Asked { event: string, text: string, what: string, ref: string }
 const next = (client: Client): Promise<Asked> => client.nextJson<Asked>()
 
-/** Starts a server whose `do` asks. `what` says what it does with the promise. */
+/** Starts a server whose `do` callback calls `ws.ask`. `what` selects how it uses the promise. */
 async function start (
   t: Teardown, options: WebsocketOptions = {}, timeoutMs = 20_000
 ): Promise<{ server: TestServer, calls: string[] }> {
@@ -59,7 +60,7 @@ async function start (
   return { server, calls }
 }
 
-void t.test('a callback awaits an answer, which no callback sees', async (t) => {
+void t.test('ws.ask resolves with the response, which bypasses the mailbox', async (t) => {
   const { server, calls } = await start(t)
   const client = await connectAndSend(t, server.url('/'), { event: 'do', what: 'delete' })
   client.send({ event: 'do', what: 'plain' })
@@ -75,7 +76,7 @@ void t.test('a callback awaits an answer, which no callback sees', async (t) => 
   t.equal(server.app.websock.stats().routes['/']?.messagesReceived, 5)
 })
 
-void t.test('without an answer in time it rejects, and a late answer is dropped', async (t) => {
+void t.test('ws.ask rejects after its timeout, and a late response is dropped', async (t) => {
   const { server, calls } = await start(t, {}, 30)
   const client = await connectAndSend(t, server.url('/'), { event: 'do', what: 'caught' })
   const { ref } = await next(client)
@@ -90,7 +91,7 @@ void t.test('without an answer in time it rejects, and a late answer is dropped'
   t.match(server.logs, [{ callback: 'handleIn', err: { code: 'FST_WEBSOCK_NO_ANSWER' } }])
 })
 
-void t.test('the schema `answer` checks answers, or else `receive`', async (t) => {
+void t.test('responses are validated by the `answer` schema, or by `receive`', async (t) => {
   const ref = Type.String()
   const allow = Type.Boolean()
   const strict = { additionalProperties: false }
@@ -125,11 +126,11 @@ void t.test('the schema `answer` checks answers, or else `receive`', async (t) =
     client.send({ ...answer, ref: (await next(client)).ref })
     await until(() => results[i] !== undefined)
     t.match(results[i], result, `row ${i}`)
-    t.equal(client.socket.readyState, 1, 'the connection stays')
+    t.equal(client.socket.readyState, 1, 'the connection stays open')
   }
 })
 
-void t.test('the end of the connection rejects without a log line', async (t) => {
+void t.test('a disconnect rejects pending requests without a log entry', async (t) => {
   const { server, calls } = await start(t)
   const client = await connectAndSend(t, server.url('/'), { event: 'do', what: 'delete' })
   await next(client)
@@ -137,11 +138,12 @@ void t.test('the end of the connection rejects without a log line', async (t) =>
   client.send({ event: 'cancel' })
   client.close()
   await until(() => calls.includes('remote'))
-  t.strictSame(calls.filter((call) => !call.startsWith('guard')), ['delete', 'save', 'cancel', 'remote'])
+  const callbacks = calls.filter((call) => !call.startsWith('guard'))
+  t.strictSame(callbacks, ['delete', 'save', 'cancel', 'remote'])
   t.strictSame(server.logs, [])
 })
 
-void t.test('app.close() leaves answers a second, also those to a REST route', async (t) => {
+void t.test('app.close() waits one second for responses, including for ref.ask', async (t) => {
   const { server, calls } = await start(t)
   server.app.log.level = 'silent'
   const [silent, slow] = [await connect(t, server.url('/')), await connect(t, server.url('/'))]
@@ -157,12 +159,12 @@ void t.test('app.close() leaves answers a second, also those to a REST route', a
   slow.send({ allow: true, ref })
   t.strictSame(await asked, { allow: true })
   await closed
-  t.ok(performance.now() - startedAt > 900, 'the others have a second')
+  t.ok(performance.now() - startedAt > 900, 'it waits for the silent client')
   t.equal(calls.at(-1), 'shutdown')
   t.strictSame(server.logs, [])
 })
 
-void t.test('a full mailbox keeps the answer from being read, and the error says so', async (t) => {
+void t.test('the timeout error says when a full mailbox blocked the response', async (t) => {
   const { server } = await start(t, { maxMailboxLength: 2 }, 100)
   const client = await connectAndSend(t, server.url('/'), { event: 'do', what: 'caught' })
   const { ref } = await next(client)
@@ -172,49 +174,78 @@ void t.test('a full mailbox keeps the answer from being read, and the error says
   t.match(await next(client), { what: /100 ms have passed.*mailbox is full.*ws\.run/ })
 })
 
-void t.test('questions of tasks and of terminate, and their limits', async (t) => {
-  const seen: unknown[] = []
-  const problem = (error: Error): void => { seen.push(error.message) }
-  const controller = new AbortController()
-  const server = await startServer(t, (app) => app.get('/', {
+type Ws = WebsocketContext<unknown, object, unknown>
+
+/** Runs `task` on a new connection. `outcome` resolves with its result or its error message. */
+async function runTask (
+  t: Teardown, task: (ws: Ws) => Promise<unknown>, options: WebsocketOptions = {}
+): Promise<{ client: Client, outcome: Promise<unknown> }> {
+  let settle: (outcome: unknown) => void = () => {}
+  const outcome = new Promise((resolve) => { settle = resolve })
+  const server = await startUntyped(t, {
     schema,
-    websocketOptions: { maxTasks: 2, idleTimeoutMs: 50 },
+    websocketOptions: options,
     websocketHandler: {
-      handleIn: (_message, _state, ws) => {
-        const ask = (text: string, options?: object): Promise<void> =>
-          ws.ask({ event: 'confirm', text }, options).then(() => {}, problem)
-        ws.run(async () => {
-          const first = ask('first', controller)
-          const second = ws.ask({ event: 'confirm', text: 'second' })
-          await ask('third')
-          controller.abort(new Error('enough'))
-          await first
-          await ask('', controller)
-          await ask('', { timeoutMs: -1 })
-          await ask('', { timeout: 1 })
-          await ws.ask('text' as never).catch(problem)
-          seen.push(await second)
-          ws.close()
-        })
+      init (_args, ws: Ws) {
+        ws.run(() => task(ws).then(settle, (error: Error) => settle(error.message)))
       },
-      terminate: async (_reason, _state, ws) => {
-        await ws.ask({ event: 'confirm', text: 'too late' })
-      }
+      handleIn () {}
     }
-  }))
-  const client = await connectAndSend(t, server.url('/'), { event: 'do', what: '' })
-  t.match([await next(client), await next(client)], [{ text: 'first' }, { text: 'second' }])
+  })
+  return { client: await connect(t, server.url('/')), outcome }
+}
+
+const REQUEST = { event: 'confirm', text: 'delete?' }
+
+void t.test('rejects a request when maxTasks requests are pending', async (t) => {
+  const { outcome } = await runTask(t, (ws) =>
+    Promise.all([ws.ask(REQUEST), ws.ask(REQUEST), ws.ask(REQUEST)]), { maxTasks: 2 })
+  t.match(await outcome, /at most 2 questions/)
+})
+
+void t.test('rejects a pending request when its signal aborts', async (t) => {
+  const controller = new AbortController()
+  const { client, outcome } = await runTask(t, (ws) => ws.ask(REQUEST, controller))
+  await next(client)
+  controller.abort(new Error('enough'))
+  t.equal(await outcome, 'enough')
+})
+
+const INVALID_CALLS: ReadonlyArray<[name: string, call: (ws: Ws) => unknown, error: RegExp]> = [
+  ['an aborted signal', (ws) => ws.ask(REQUEST, { signal: AbortSignal.abort() }), /aborted/],
+  ['a negative timeout', (ws) => ws.ask(REQUEST, { timeoutMs: -1 }), /`timeoutMs` of ask must be/],
+  ['an unknown option', (ws) => ws.ask(REQUEST, { timeout: 1 } as never), /option `timeout`/],
+  ['a string as the message', (ws) => ws.ask('text' as never), /a question is an object/]
+]
+
+for (const [name, call, error] of INVALID_CALLS) {
+  void t.test(`rejects a request with ${name}`, async (t) => {
+    const { outcome } = await runTask(t, async (ws) => await call(ws))
+    t.match(await outcome, error)
+  })
+}
+
+void t.test('the idle timeout does not run while a request is pending', async (t) => {
+  const { client, outcome } = await runTask(t, (ws) => ws.ask(REQUEST), { idleTimeoutMs: 50 })
+  const { ref } = await next(client)
+  // Longer than the idle timeout.
   await later(150)
-  client.send({ allow: true, ref: JSON.parse(String(client.received[1])).ref })
-  t.strictSame(await client.closed, { code: 1000, reason: '' }, 'who is asked is not idle')
-  t.match(seen, [
-    /at most 2 questions/, 'enough', 'enough', /`timeoutMs` of ask must be an integer from 0/,
-    /Unknown option `timeout`/, /a question is an object/, { allow: true }
-  ])
+  client.send({ allow: true, ref })
+  t.strictSame(await outcome, { allow: true })
+})
+
+void t.test('a request from terminate is rejected without a log entry', async (t) => {
+  const server = await startUntyped(t, {
+    schema,
+    websocketHandler: { handleIn () {}, terminate: (_reason, _state, ws) => ws.ask(REQUEST) }
+  })
+  const client = await connect(t, server.url('/'))
+  await server.app.close()
+  t.strictSame(client.received, [])
   t.strictSame(server.logs, [])
 })
 
-void t.test('the protocol says where the ref stands, in any encoding', async (t) => {
+void t.test('a custom protocol can place the correlation id, with any codec', async (t) => {
   type Frame = unknown[]
   const binary: BinaryCodec =
     { opcode: 'binary', encode: (message) => encode(message), decode: (data) => decode(data) }
@@ -225,7 +256,7 @@ void t.test('the protocol says where the ref stands, in any encoding', async (t)
   }
   const json = { encode: JSON.stringify, decode: (data: string) => JSON.parse(data) as unknown }
   const handled: Frame[] = []
-  // The questions are texts, the answers are bytes.
+  // Requests are text, and responses are binary.
   const mixed: MixedCodec = {
     encode: JSON.stringify,
     decode: (data) => typeof data === 'string' ? JSON.parse(data) : decode(data)
@@ -264,7 +295,7 @@ void t.test('the protocol says where the ref stands, in any encoding', async (t)
   t.strictSame(handled, rows.map(() => [48, 7]))
 })
 
-void t.test('texts are decoded once, and those of no answer are never taken for one', async (t) => {
+void t.test('text frames are decoded only once after ws.ask has been used', async (t) => {
   let decoded = 0
   const decode = (text: string): unknown => { decoded++; return JSON.parse(text) }
   const codec: TextCodec = { opcode: 'text', encode: JSON.stringify, decode }
@@ -282,30 +313,4 @@ void t.test('texts are decoded once, and those of no answer are never taken for 
   client.send({ ref: (await next(client)).ref })
   client.send('2')
   t.strictSame(await next(client), { decoded: 3 })
-})
-
-void t.test('a callback or task that awaits a message of its client is logged, once', async (t) => {
-  const waiting: Array<() => void> = []
-  const wait = (): Promise<void> => new Promise((resolve) => { waiting.push(resolve) })
-  const websocketOptions = { heartbeatIntervalMs: 0, maxTasks: 1, taskOverflow: 'wait' } as const
-  const server = await startServer(t, (app) => {
-    app.get('/', { websocketOptions, websocketHandler: { handleIn: wait } })
-    app.get('/task', {
-      websocketOptions,
-      websocketHandler: { handleIn (_message, _state, ws) { ws.run(wait) } }
-    })
-  })
-  for (const path of ['/', '/', '/task', '/task']) {
-    await connectAndSend(t, server.url(path), 'question', 'answer')
-  }
-  await until(() => server.logs.length > 1)
-  await turn()
-  t.match(server.logs.sort((a, b) => String(a.route).localeCompare(String(b.route))), [
-    { level: 40, route: '/', msg: /a callback has run for 5 s.*await ws\.ask.*ws\.run/ },
-    { level: 40, route: '/task', msg: /waited for 5 s.*maxTasks.*await ws\.ask/ }
-  ])
-  while (waiting.length > 0) {
-    waiting.pop()?.()
-    await turn()
-  }
 })

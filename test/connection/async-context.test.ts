@@ -7,7 +7,7 @@ import { connect } from '../helpers/client.ts'
 import { startServer, type Handler } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
 
-void t.test('each callback runs in the context of its own upgrade, for any sender', async (t) => {
+void t.test('every callback runs in the async context of its own upgrade', async (t) => {
   const storage = new AsyncLocalStorage<string>()
   const seen: string[] = []
   const network = new MemoryNetwork()
@@ -64,7 +64,7 @@ void t.test('each callback runs in the context of its own upgrade, for any sende
   for (const [i, ref] of refs.entries()) storage.run(`sender ${i}`, () => ref.post('post'))
   await eachReceives('info post')
   storage.run('publisher', () => websock.publish('room', 'publication'))
-  // These frames wait behind an async callback. A pong, which does not, shows that they are there.
+  // These frames are queued behind an async callback. The pong proves that they have arrived.
   for (const client of clients) {
     client.send('behind')
     client.socket.ping()

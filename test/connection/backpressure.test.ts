@@ -7,7 +7,7 @@ import { openRaw, text, wire, type RawClient } from '../helpers/raw.ts'
 import { startRoute, startServer, type Teardown, type TestServer } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
 
-// The most bytes that Node reads at once.
+// The maximum size of one socket read in Node.
 const ONE_READ = 65_536
 
 const count = (n: number): string[] => Array.from({ length: n }, (_, i) => String(i))
@@ -41,17 +41,17 @@ async function startHeld (t: Teardown, limits: WebsockOptions): Promise<Held> {
   return { server, client, open, ...sides[0] as Pick<Held, 'socket' | 'ws'> }
 }
 
-/** The bytes that were read from the socket. A paused socket still fills its own buffer. */
+/** The bytes consumed from the socket, excluding what a paused socket has buffered. */
 const bytesTaken = ({ socket }: Held): number => socket.bytesRead - socket.readableLength
 
-/** The bytes that are read from the socket during many turns of the server's event loop. */
+/** Returns how many bytes are consumed during many turns of the server's event loop. */
 async function takenMeanwhile (held: Held): Promise<number> {
   const before = bytesTaken(held)
   for (let i = 0; i < 10; i++) await fetch(held.server.http('/'))
   return bytesTaken(held) - before
 }
 
-void t.test('at a limit of the mailbox reading stops, and no message is lost', async (t) => {
+void t.test('a full mailbox pauses reading without losing messages', async (t) => {
   for (const { limits, padding, mark } of [
     { limits: { maxMailboxLength: 10 }, padding: 60_000, mark: 11 * 60_020 },
     { limits: { maxMailboxLength: 10 }, padding: 100, mark: 11 * 120 },
@@ -77,7 +77,7 @@ void t.test('at a limit of the mailbox reading stops, and no message is lost', a
   }
 })
 
-void t.test('a pause of the handler and a pause of the mailbox are independent', async (t) => {
+void t.test('ws.pause() and a full mailbox pause reading independently', async (t) => {
   for (const first of ['handler', 'mailbox']) {
     const held = await startHeld(t, { maxMailboxLength: 5 })
     const { client, socket, ws, open } = held

@@ -21,10 +21,10 @@ void t.test('a program for 0.1.0 runs, and each old name warns once', async (t) 
   }), { websock: { fastLane: false } })
   for (let n = 0; n < 2; n++) {
     const client = await connect(t, url('/timer'))
-    const heard = new Set<unknown>()
+    const received = new Set<unknown>()
     t.equal(refs[n]?.send('sent'), true)
-    while (heard.size < 3) heard.add(await client.next())
-    t.strictSame([...heard].sort(), ['once', 'sent', 'tick'])
+    while (received.size < 3) received.add(await client.next())
+    t.strictSame([...received].sort(), ['once', 'sent', 'tick'])
   }
   await until(() => warnings.length >= 4, 'no warnings')
   t.strictSame(warnings.map(String).sort(), [
@@ -35,7 +35,7 @@ void t.test('a program for 0.1.0 runs, and each old name warns once', async (t) 
   ])
 })
 
-void t.test('an info that is given to ws.send ends in an error that names ws.post', async (t) => {
+void t.test('passing an info to ws.send fails with an error that names ws.post', async (t) => {
   const { url, logs } = await startRoute(t, { init (_args, ws) { ws.send({ tick: 1 } as never) } })
   t.equal((await (await connect(t, url('/'))).closed).code, 1011)
   t.match(logs.find(({ err }) => err)?.err?.message, /ws\.post\(info\)/)

@@ -7,19 +7,21 @@ import type WebSocket from 'ws'
 import type { WebsocketOptions } from '../../src/index.ts'
 import { closeFrame, connectRaw, connectRawTls, handshake, text } from '../helpers/raw.ts'
 import { HTTPS, startServer, type Teardown, type TestServer } from '../helpers/server.ts'
+import { LONG } from '../helpers/scale.ts'
 import { until } from '../helpers/until.ts'
 
 /*
- * Every trigger of an end, with every kind of peer and handler, on every kind of stream. There is
- * one test for each stream.
+ * Combines every cause of a close with every kind of peer and handler, in one test per stream type.
  */
 
 const PEERS = ['reads', 'does not read', 'floods'] as const
-/** With the word that a message tells the handler. */
+/** The values are the modes that the test sends to the handler in its `work` message. */
 const HANDLERS = {
   'is idle': 'idle', runs: 'return', 'returns a stop': 'stop', throws: 'throw', 'never returns': ''
 }
-const STREAMS = ['TCP', 'TLS', 'permessage-deflate', 'injectWS'] as const
+const STREAMS = LONG
+  ? ['TCP', 'TLS', 'permessage-deflate', 'injectWS'] as const
+  : ['TCP', 'injectWS'] as const
 
 interface Case {
   trigger: string
@@ -29,8 +31,8 @@ interface Case {
 }
 
 const TERMINATE_TIMEOUT_MS = 300
-/** The tests run side by side, because they mostly wait for a time limit. */
-const AT_ONCE = 16
+/** The cases run concurrently, because they mostly wait for timeouts. */
+const CONCURRENCY = 16
 
 /** Messages shorter than the compression threshold of 1 KiB. */
 const FILLING = Array.from({ length: 1000 }, () => 'y'.repeat(1000))
@@ -41,7 +43,7 @@ interface Trigger {
   readonly code?: number
   readonly options?: WebsocketOptions
   readonly isPossible?: (one: Case) => boolean
-  readonly pull?: (peer: Peer, ws: any, app: TestServer['app']) => unknown
+  readonly fire?: (peer: Peer, ws: any, app: TestServer['app']) => unknown
 }
 
 const gone = {
@@ -53,21 +55,21 @@ const gone = {
 
 const TRIGGERS: Readonly<Record<string, Trigger>> = {
   'the peer closes': {
-    reason: { type: 'remote', code: 3001, reason: 'bye' }, code: 3001, pull: (peer) => peer.close()
+    reason: { type: 'remote', code: 3001, reason: 'bye' }, code: 3001, fire: (peer) => peer.close()
   },
-  'the peer sends FIN': { ...gone, pull: (peer) => peer.fin() },
-  'the peer resets': { ...gone, pull: (peer) => peer.reset() },
+  'the peer sends FIN': { ...gone, fire: (peer) => peer.fin() },
+  'the peer resets': { ...gone, fire: (peer) => peer.reset() },
   'the handler stops': {
     reason: { type: 'normal' },
     code: 1000,
     // The info waits for the running callback. A callback that stops is another row.
     isPossible: ({ handler }) => handler === 'is idle',
-    pull: (_peer, ws) => ws.post('stop')
+    fire: (_peer, ws) => ws.post('stop')
   },
   'the server drains': {
     reason: { type: 'shutdown' },
     code: 1012,
-    pull: (_peer, _ws, app) => { void app.websock.drain({ timeoutMs: 60_000 }) }
+    fire: (_peer, _ws, app) => { void app.websock.drain({ timeoutMs: 60_000 }) }
   },
   'the peer is idle': {
     reason: { type: 'timeout' },
@@ -86,7 +88,7 @@ const TRIGGERS: Readonly<Record<string, Trigger>> = {
     reason: { type: 'error', code: 1013 },
     options: { maxBufferedBytes: 256 * 1024 },
     isPossible: ({ peer }) => peer === 'does not read',
-    async pull (_peer, ws, app) {
+    async fire (_peer, ws, app) {
       for (; !ws.signal.aborted; await turn()) app.websock.broadcast(ws.id, randomBytes(2 ** 16))
     }
   },
@@ -94,7 +96,7 @@ const TRIGGERS: Readonly<Record<string, Trigger>> = {
     reason: { type: 'error', code: 1008 },
     code: 1008,
     options: { rateLimit: { messages: 20, intervalMs: 3_600_000 } },
-    pull: (peer) => peer.send(Array.from({ length: 30 }, () => 'x'))
+    fire: (peer) => peer.send(Array.from({ length: 30 }, () => 'x'))
   }
 }
 const PATHS = Object.keys(TRIGGERS)
@@ -105,7 +107,7 @@ function closeCodeOf ({ trigger, handler }: Case): number | undefined {
 }
 
 /** The record of one connection, from its handler and its socket. Times in ms. */
-class Life {
+class Trace {
   readonly handled: string[] = []
   readonly reasons: object[] = []
   ws: any
@@ -120,10 +122,10 @@ type Peer = Record<'close' | 'fin' | 'reset' | 'stopReading' | 'flood', () => vo
   closeCode: () => number | undefined
 }
 
-interface Running { server: TestServer, lives: Life[] }
+interface Running { server: TestServer, traces: Trace[] }
 
 async function start (t: Teardown, stream: Case['stream']): Promise<Running> {
-  const lives: Life[] = []
+  const traces: Trace[] = []
   const server = await startServer(t, (app) => {
     for (const [i, { options }] of Object.values(TRIGGERS).entries()) {
       app.get(`/${i}`, {
@@ -137,35 +139,35 @@ async function start (t: Teardown, stream: Case['stream']): Promise<Running> {
         },
         websocketHandler: {
           init ({ query, request }, ws) {
-            const life = lives[Number((query as { n: string }).n)] as Life
-            life.ws = ws
-            life.socket = request.raw.socket as Duplex | undefined
-            ws.signal.addEventListener('abort', () => { life.abortedAt = performance.now() })
+            const trace = traces[Number((query as { n: string }).n)] as Trace
+            trace.ws = ws
+            trace.socket = request.raw.socket as Duplex | undefined
+            ws.signal.addEventListener('abort', () => { trace.abortedAt = performance.now() })
             ws.subscribe(ws.id)
-            return ws.push('ready', life)
+            return ws.push('ready', trace)
           },
-          handleIn ({ data }, life, ws) {
+          handleIn ({ data }, trace, ws) {
             const [word, mode] = String(data).split(' ')
             if (word === 'x') return
-            life.handled.push(String(word))
+            trace.handled.push(String(word))
             if (word === 'fill') return ws.push(FILLING)
             if (word !== 'work' || mode === 'idle') return
-            return new Promise<void>((resolve) => { life.release = resolve }).then(() => {
+            return new Promise<void>((resolve) => { trace.release = resolve }).then(() => {
               if (mode === 'stop') return ws.stop('normal', 4000)
               if (mode === 'throw') throw new Error('as planned')
               return ws.push('late')
             })
           },
           handleInfo: (_info, _life, ws) => ws.stop('normal'),
-          terminate (reason, life) {
-            life.terminatedAt = performance.now()
-            life.reasons.push(reason)
+          terminate (reason, trace) {
+            trace.terminatedAt = performance.now()
+            trace.reasons.push(reason)
           }
         }
       })
     }
   }, { level: 'silent', ...stream === 'TLS' && { fastify: { https: HTTPS } as never } })
-  return { server, lives }
+  return { server, traces }
 }
 
 function flood (socket: Duplex): void {
@@ -219,53 +221,52 @@ async function inject (t: Teardown, app: TestServer['app'], path: string): Promi
   }
 }
 
-async function perform (t: Test, { server, lives }: Running, one: Case): Promise<void> {
+async function perform (t: Test, { server, traces }: Running, one: Case): Promise<void> {
   const label = `${one.trigger}, ${one.peer}; the handler ${one.handler}`
   const wait = (what: string, is: () => boolean) => until(is, `${label}: ${what}`)
   const trigger = TRIGGERS[one.trigger] as Trigger
-  const life = new Life()
-  const path = `/${PATHS.indexOf(one.trigger)}?n=${lives.push(life) - 1}`
+  const trace = new Trace()
+  const path = `/${PATHS.indexOf(one.trigger)}?n=${traces.push(trace) - 1}`
   const peer = await connect(t, server, one, path)
   if (one.peer === 'does not read') {
     peer.stopReading()
-    while (one.trigger !== 'the peer is slow' && life.ws.bufferedBytes === 0) {
-      const before = life.handled.length
+    while (one.trigger !== 'the peer is slow' && trace.ws.bufferedBytes === 0) {
+      const before = trace.handled.length
       peer.send(['fill'])
-      await wait('no message is handled', () => life.handled.length > before)
+      await wait('no message is handled', () => trace.handled.length > before)
       await turn()
     }
   }
-  life.handled.length = 0
+  trace.handled.length = 0
   peer.send([`work ${HANDLERS[one.handler]}`, 'm1', 'm2'])
-  await wait('the message `work` is not handled', () => life.handled.includes('work'))
+  await wait('the message `work` is not handled', () => trace.handled.includes('work'))
   for (let i = 0; i < 5; i++) await turn()
-  await trigger.pull?.(peer, life.ws, server.app)
+  await trigger.fire?.(peer, trace.ws, server.app)
   if (one.peer === 'floods') peer.flood()
-  await wait('the signal is not aborted', () => life.abortedAt > 0)
-  if (one.handler !== 'never returns') life.release()
-  await wait('terminate is not called', () => life.reasons.length > 0)
-  await wait('the socket is not closed', () => life.socket?.closed !== false)
+  await wait('the signal is not aborted', () => trace.abortedAt > 0)
+  if (one.handler !== 'never returns') trace.release()
+  await wait('terminate is not called', () => trace.reasons.length > 0)
+  await wait('the socket is not closed', () => trace.socket?.closed !== false)
   // A flooding peer may lose the close frame to a TCP reset.
   const code = one.peer === 'reads' ? closeCodeOf(one) : undefined
   if (code !== undefined) await wait('no close frame', () => peer.closeCode() !== undefined)
   // A second terminate, or a message that is handled after it, would happen now.
   for (let i = 0; i < 5; i++) await turn()
-  t.match(life.reasons, [trigger.reason], `${label}: reason`)
-  t.equal(life.reasons.length, 1, `${label}: terminate is called once`)
+  t.match(trace.reasons, [trigger.reason], `${label}: reason`)
+  t.equal(trace.reasons.length, 1, `${label}: terminate is called once`)
   const idle = one.handler === 'is idle'
   const byThePeer = /closes|FIN|resets/.test(one.trigger)
   const rest = idle || (byThePeer && one.handler === 'runs') ? ['m1', 'm2'] : []
-  t.strictSame(life.handled, ['work', ...rest], `${label}: handled`)
-  // A drain waits for the running callback before it begins the end.
+  t.strictSame(trace.handled, ['work', ...rest], `${label}: handled`)
+  // A drain waits for the running callback before it starts closing.
   const waits = one.handler === 'never returns' && one.trigger !== 'the server drains'
-  const leastMs = waits ? TERMINATE_TIMEOUT_MS - 5 : -1
-  t.ok(life.terminatedAt - life.abortedAt >= leastMs, `${label}: terminate comes in time`)
+  const minMs = waits ? TERMINATE_TIMEOUT_MS - 5 : -1
+  t.ok(trace.terminatedAt - trace.abortedAt >= minMs, `${label}: terminate comes in time`)
   if (one.peer === 'reads') t.equal(peer.closeCode(), code, `${label}: code`)
 }
 
 for (const stream of STREAMS) {
-  const title =
-    `each trigger, peer and handler end a connection in time, with the right reason, on ${stream}`
+  const title = `every close finishes in time and reports the right reason over ${stream}`
   void t.test(title, { timeout: 240_000 }, async (t) => {
     const handlers = Object.keys(HANDLERS) as Array<Case['handler']>
     const queue = PATHS.flatMap((trigger) => PEERS.flatMap((peer) =>
@@ -273,7 +274,7 @@ for (const stream of STREAMS) {
     ).filter((one) => TRIGGERS[one.trigger]?.isPossible?.(one) ?? true)
     t.comment(`${queue.length} combinations`)
     const shared = await start(t, stream)
-    await Promise.all(Array.from({ length: AT_ONCE }, async () => {
+    await Promise.all(Array.from({ length: CONCURRENCY }, async () => {
       for (let one = queue.shift(); one !== undefined; one = queue.shift()) {
         // A drain ends all connections of its server.
         await perform(t, one.trigger === 'the server drains' ? await start(t, stream) : shared, one)

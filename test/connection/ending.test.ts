@@ -7,7 +7,7 @@ import { startServer } from '../helpers/server.ts'
 import { gate } from '../helpers/until.ts'
 import { VIOLATIONS } from '../hostile/violations.ts'
 
-void t.test('a violation of the protocol ends the connection and is named', async (t) => {
+void t.test('a protocol violation closes the connection with a specific error', async (t) => {
   t.ok(VIOLATIONS.length > 100)
   const problems = new Set<string>()
   for (const compress of [false, true]) {
@@ -36,7 +36,7 @@ void t.test('a violation of the protocol ends the connection and is named', asyn
   ].map((problem) => `The client broke the protocol: ${problem}`))
 })
 
-void t.test('what a peer sent before its FIN is handled, although it does not read', async (t) => {
+void t.test('messages sent before a FIN are handled even if the peer is stuck', async (t) => {
   const endings = await startEndings(t, {
     handleIn: (data, ws) => data === 'list' ? ws.push('x'.repeat(16_000_000)) : undefined
   }, { terminateTimeoutMs: 1000, closeTimeoutMs: 3000 })
@@ -87,7 +87,7 @@ void t.test('callbacks are abandoned after terminateTimeoutMs; terminate runs on
   }
 })
 
-void t.test('app.close() ends although terminate hangs and a callback ends later', async (t) => {
+void t.test('app.close() resolves even if terminate and a callback both hang', async (t) => {
   for (const fails of [false, true]) {
     const callback = gate()
     const endings = await startEndings(t, {
@@ -110,7 +110,7 @@ void t.test('app.close() ends although terminate hangs and a callback ends later
   }
 })
 
-void t.test('terminate reaches the others, and the last one to leave finds nobody', async (t) => {
+void t.test('terminate runs after leaving presence and can still broadcast', async (t) => {
   const present: number[] = []
   const server = await startServer(t, (app) => app.get('/', {
     websocketHandler: {
@@ -140,7 +140,7 @@ void t.test('terminate reaches the others, and the last one to leave finds nobod
   t.strictSame(present, [2, 1, 0])
 })
 
-void t.test('an init that exceeds initTimeoutMs closes with 1011, not after an end', async (t) => {
+void t.test('initTimeoutMs closes with 1011, unless it is already closing', async (t) => {
   let inits = 0
   const endings = await startEndings(t, {
     // The second one ends its connection, and only then returns its promise.
@@ -148,7 +148,7 @@ void t.test('an init that exceeds initTimeoutMs closes with 1011, not after an e
   }, { initTimeoutMs: 50 })
   const [leaving, closing] = [await openRaw(t, endings.port), await openRaw(t, endings.port)]
   leaving.socket.destroy()
-  // The time of this one ends last.
+  // This connection's timeout expires last.
   t.strictSame(await wireUntilClose(await openRaw(t, endings.port)), ['close 1011'])
   t.strictSame(await wireUntilClose(closing), ['close 1000'])
   await endings.app.close()

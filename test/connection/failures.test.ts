@@ -63,7 +63,7 @@ const UNSENDABLE: Readonly<Record<string, Act>> = {
 
 const trap = (): never => { throw new Error('trap') }
 
-/** What a callback may throw, and what the log line says of it. */
+/** Values that a callback may throw, and the expected fields of the log entry. */
 const THROWN: ReadonlyArray<readonly [what: unknown, logged: object]> = [
   [boom, { err: { type: 'Error', message: 'boom' } }],
   ['words', { err: 'words' }],
@@ -78,7 +78,7 @@ const THROWN: ReadonlyArray<readonly [what: unknown, logged: object]> = [
   [new Proxy(() => {}, { get: trap }), { err: '(cannot be read)' }]
 ]
 
-/** With the code of the error that `terminate` gets, or what was thrown. */
+/** `code` is that of the error that `terminate` receives. Without it, it gets the thrown value. */
 type Failure = readonly [name: string, act: Act, logged: object, code?: string]
 
 const FAILURES: readonly Failure[] = [
@@ -97,7 +97,7 @@ function failuresOf (logs: LogLine[], id: string | undefined): LogLine[] {
 }
 
 for (const [mode, wrap] of MODES) {
-  void t.test(`each failure of each ${mode} callback closes with 1011, logged once`, async (t) => {
+  void t.test(`any failure of a ${mode} callback closes with 1011 and logs once`, async (t) => {
     const trials = await startTrials(t)
     for (const callback of CALLBACKS) {
       for (const [name, act, logged, code] of FAILURES) {
@@ -109,10 +109,10 @@ for (const [mode, wrap] of MODES) {
         t.strictSame(
           [frames, trial.ws?.signal.aborted, trial.terminated.length, lines.length],
           [['close 1011'], true, ends, 1],
-          `${callback}, ${name}: frames, the aborted signal, calls of terminate, log lines`
+          `${callback}, ${name}: frames, the aborted signal, calls of terminate, log entrys`
         )
         const line = { level: 50, route: '/trial/:n', callback: NAMES[callback] ?? callback }
-        t.match(lines, [{ ...line, ...logged }], `${callback}, ${name}: the log line`)
+        t.match(lines, [{ ...line, ...logged }], `${callback}, ${name}: the log entry`)
         for (const { reason, state } of trial.terminated) {
           const { type, code: closed, error } = reason as { type: string, code: number, error: any }
           t.strictSame([type, closed, state], ['error', 1011, 'first'])
@@ -153,7 +153,7 @@ const SENDING: Readonly<Record<string, (ws: Ws) => unknown>> = {
     Object.setPrototypeOf(thenable((resolve) => resolve(ws.push({ n: 1 }))), null)
 }
 
-void t.test('a thenable that fails is a failure, others are applied once', async (t) => {
+void t.test('a thenable that throws or rejects fails the callback once', async (t) => {
   const trials = await startTrials(t)
   for (const [name, make] of Object.entries(FAILING)) {
     const { raw, trial } = await trials.open(t, 'handleIn', make)
@@ -161,6 +161,10 @@ void t.test('a thenable that fails is a failure, others are applied once', async
     t.match(trial.terminated, [{ reason: { error: boom } }], name)
     t.equal(failuresOf(trials.logs, trial.ws?.id).length, 1, `${name}: one line`)
   }
+})
+
+void t.test('the result of an unusual thenable is applied exactly once', async (t) => {
+  const trials = await startTrials(t)
   for (const [name, make] of Object.entries(SENDING)) {
     const { raw, trial } = await trials.open(t, 'handleIn', make)
     await raw.until(() => wire(raw).length > 0)
@@ -171,7 +175,7 @@ void t.test('a thenable that fails is a failure, others are applied once', async
   }
 })
 
-void t.test('after a failure earlier messages arrive, and the state is kept', async (t) => {
+void t.test('a failure preserves earlier messages and the last state', async (t) => {
   const big = 'x'.repeat(300_000)
   const ended: unknown[] = []
   const server = await startRoute(t, {
@@ -192,7 +196,7 @@ void t.test('after a failure earlier messages arrive, and the state is kept', as
   t.equal(server.logs.length, 1)
 })
 
-void t.test('without a send schema a message of a wrong type is a failure', async (t) => {
+void t.test('a route without a send schema rejects messages of other types', async (t) => {
   const detached = new Uint8Array(8)
   structuredClone(detached.buffer, { transfer: [detached.buffer] })
   const wrong: unknown[] = [
@@ -238,7 +242,7 @@ void t.test('a terminate that fails is logged once, after the close frame', asyn
   }
 })
 
-void t.test('a callback that fails after the end is logged and changes nothing', async (t) => {
+void t.test('a failure after a disconnect is logged but keeps the close reason', async (t) => {
   const trials = await startTrials(t)
   for (const callback of CALLBACKS) {
     const { opened: failed, open: fail } = gate()

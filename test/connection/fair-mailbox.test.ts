@@ -8,7 +8,7 @@ import { gate, turns, until } from '../helpers/until.ts'
 
 const numbers = (n: number): string[] => Array.from({ length: n }, (_, i) => String(i))
 
-void t.test('1 500 frames at once are answered, whatever comes meanwhile', async (t) => {
+void t.test('a burst of 1,500 frames is handled while other events arrive', async (t) => {
   for (const other of ['an interval', 'a publication', 'presence', 'a ref', 'a broadcast']) {
     let [otherCalls, handled] = [0, 0]
     const count = (): void => { otherCalls++ }
@@ -52,7 +52,7 @@ void t.test('1 500 frames at once are answered, whatever comes meanwhile', async
   }
 })
 
-void t.test('16 384 publications in one tick close no connection, 16 385 do', async (t) => {
+void t.test('the default limit accepts 16,384 infos in one tick, but no more', async (t) => {
   const server = await startRoute(t, {
     init: (_args, ws) => { ws.subscribe('room'); return ws.push('ready') },
     handleInfo: (info, _state, ws) => ws.push(String(info))
@@ -69,7 +69,7 @@ void t.test('16 384 publications in one tick close no connection, 16 385 do', as
   for (const client of clients) t.equal((await client.closed).code, 1013)
 })
 
-void t.test('gaps and presence reach a connection that is too slow for its topic', async (t) => {
+void t.test('gaps and presence diffs are coalesced while infos are dropped', async (t) => {
   const network = new MemoryNetwork()
   const [holds, released] = [gate(), gate()]
   const view = new Map<string, PresenceEntry>()
@@ -121,7 +121,7 @@ void t.test('gaps and presence reach a connection that is too slow for its topic
   await until(() => gaps.length > 0, 'handleGap is called')
   await turns()
   t.equal(gaps.length, 1, 'handleGap is called once for two gaps')
-  t.ok((gaps[0] ?? 0) >= lostMs, 'its time counts from the first one until now')
+  t.ok((gaps[0] ?? 0) >= lostMs, 'its duration starts at the first outage')
   const byKey = (one: PresenceEntry, two: PresenceEntry): number => (one.key < two.key ? -1 : 1)
   t.strictSame([...view.values()].sort(byKey), websock.presence('room').sort(byKey))
   t.ok(view.size > 10)
@@ -130,7 +130,7 @@ void t.test('gaps and presence reach a connection that is too slow for its topic
   t.equal(dropped, 20 * 20 - 10, 'infos were dropped and counted')
 })
 
-void t.test('handleDrain is called once for several drains, with the shortest time', async (t) => {
+void t.test('queued drains become one handleDrain with the shortest timeout', async (t) => {
   const { opened, open } = gate()
   const drains: number[] = []
   const server = await startRoute(t, {

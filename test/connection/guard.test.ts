@@ -14,7 +14,7 @@ interface Message { event: 'say' | 'leave', text?: string }
 type Ws = WebsocketContext<string, string, string[]>
 type Guard = (message: Message, state: string[], ws: Ws) => unknown
 
-/** A route with a list of words as state. Its callbacks answer with the state. */
+/** Starts a route whose state is an array of words. Its callbacks respond with the state. */
 async function startGuarded (t: Teardown, guard: Guard, options: WebsockOptions = {}) {
   const calls: string[] = []
   const ends: unknown[] = []
@@ -52,7 +52,7 @@ async function startGuarded (t: Teardown, guard: Guard, options: WebsockOptions 
       handleControl: () => { calls.push('control') },
       terminate: ({ type }, state) => { ends.push([type, state.join(' ')]) }
     }
-  }), { websock: options })
+  }), { websock: { closeTimeoutMs: 200, ...options } })
   return { ...server, calls, ends, contexts }
 }
 
@@ -118,7 +118,7 @@ void t.test('an invalid message, an info and a ping do not call the guard', asyn
   t.match(server.logs, [{ callback: 'handleIn', err: { message: 'invalid' } }])
 })
 
-void t.test('without a schema a guard gets the raw message; `this` is the handler', async (t) => {
+void t.test('a guard method receives raw messages on a route without a schema', async (t) => {
   class Route {
     limit = 3
     guard ({ data }: { data: unknown }, _state: unknown, ws: Ws): unknown {
@@ -134,7 +134,7 @@ void t.test('without a schema a guard gets the raw message; `this` is the handle
   for (const answer of ['1 of 3', 'too long', '12 of 3']) t.equal(await client.next(), answer)
 })
 
-void t.test('an end while a guard runs: its message is handled, if that is in time', async (t) => {
+void t.test('a close during a guard lets its message finish within the timeout', async (t) => {
   for (const [how, options, calls, end] of [
     ['peer', {}, ['say a', 'say b'], ['remote', 'first guarded a guarded b']],
     ['server', {}, ['say a'], ['shutdown', 'first guarded a']],

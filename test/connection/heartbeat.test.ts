@@ -25,12 +25,12 @@ void t.test('an expired timeout emits no process warning', async (t) => {
   t.strictSame(warnings, [])
 })
 
-void t.test('an event loop that stalls repeatedly ends no peer that answers', async (t) => {
+void t.test('repeated event loop stalls do not time out a responsive peer', async (t) => {
   const endings = await startEndings(t, {}, { heartbeatIntervalMs: 50, heartbeatTimeoutMs: 200 })
   const raw = await openRaw(t, endings.port)
   for (let pings = 1; pings <= 3; pings++) {
     await raw.until(() => wire(raw).length === pings)
-    // The answer has arrived, but this process reads it only after the time limit.
+    // The pong arrives in time, but this process reads it only after the timeout.
     raw.write(frame(10))
     const until = performance.now() + 500
     while (performance.now() < until);
@@ -39,7 +39,7 @@ void t.test('an event loop that stalls repeatedly ends no peer that answers', as
   t.strictSame([wire(raw), endings.ends], [['ping', 'ping', 'ping'], []])
 })
 
-void t.test('a client that disconnects is noticed while the server does not read', async (t) => {
+void t.test('a disconnect is detected while reading is paused', async (t) => {
   const pauses = { init: (ws: { pause: () => void }) => ws.pause() }
   const endings = await startEndings(t, pauses, { heartbeatIntervalMs: 50 })
   const raw = await openRaw(t, endings.port)
@@ -49,7 +49,7 @@ void t.test('a client that disconnects is noticed while the server does not read
   t.match(endings.ends, [{ reason: { type: 'remote', code: 1006 } }])
 })
 
-void t.test('clients that answer, send parts of a message, or are paused stay open', async (t) => {
+void t.test('only a silent client times out, not an active or paused one', async (t) => {
   const endings = await startEndings(t, {
     handleIn (data, ws) {
       if (data !== 'pause') return ws.push(`${data.length}`)

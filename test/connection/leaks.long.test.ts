@@ -13,16 +13,16 @@ const WARM_UP = 2000
  * The most heap growth of the median round, in bytes for each connection: less than one leaked
  * entry of a Map or Set (about 100). A leak adds to every round, late compilation only to some.
  */
-const MOST_BYTES_EACH = 42
+const MAX_BYTES_EACH = 42
 /** The most sockets, requests, signals and timers after each churn: 3 were measured. */
-const MOST_OBJECTS = 8
+const MAX_OBJECTS = 8
 /** These connections stay open while the others come and go. */
-const CROWD = 500
+const BYSTANDERS = 500
 /** The number of workers. Each opens its next connection when its previous one has ended. */
 const WORKERS = 500
 
-/** A way for a connection to begin, be used and end. */
-interface Way {
+/** One way for a connection to open, be used and close. */
+interface Scenario {
   readonly request: string
   /** What the client must get: the status, the messages, the close code. */
   readonly expected: string
@@ -31,7 +31,7 @@ interface Way {
   /** When the client acts. Default: after the echo. */
   readonly when?: 'at once' | 'open'
   readonly act?: (client: RawClient) => void
-  /** If not, it answers no pings and close frames, and the server must destroy the socket. */
+  /** If false, the client ignores pings and close frames, so the server must destroy the socket. */
   readonly answers?: boolean
   /** The longest time without an event. */
   readonly quietMs?: number
@@ -46,28 +46,28 @@ const resets = ({ socket }: RawClient): void => { socket.resetAndDestroy() }
 const echo = handshake('/echo')
 
 type Act = Uint8Array | ((client: RawClient) => void)
-const toAct = (act: Act): Way['act'] =>
+const toAct = (act: Act): Scenario['act'] =>
   typeof act === 'function' ? act : (client) => { client.write(act) }
 
-/** Says hello, and acts after the echo. */
-const echoed = (act: Act, expected: string, path = '/echo'): Way => ({
+/** Sends a greeting, and acts after its echo. */
+const echoed = (act: Act, expected: string, path = '/echo'): Scenario => ({
   request: handshake(path),
   firstFrames: HELLO,
   act: toAct(act) as () => void,
   expected: `101 hello ${expected}`.trimEnd()
 })
-const deflate = (bytes: Uint8Array, code: string): Way => ({
+const deflate = (bytes: Uint8Array, code: string): Scenario => ({
   request: handshake('/deflate', DEFLATE),
   firstFrames: frame(1, DEFLATED, { rsv: 4 }),
   act: toAct(bytes) as () => void,
   expected: `101 ${DEFLATED.toString()} ${code}`
 })
-const refused = (path: string, expected: string, headers = {}): Way =>
+const refused = (path: string, expected: string, headers = {}): Scenario =>
   ({ request: handshake(path, headers), expected })
-const reset = (path: string, when: NonNullable<Way['when']>, expected: string): Way =>
+const reset = (path: string, when: NonNullable<Scenario['when']>, expected: string): Scenario =>
   ({ request: handshake(path), when, act: resets, expected })
 
-const WAYS: Readonly<Record<string, Way>> = {
+const SCENARIOS: Readonly<Record<string, Scenario>> = {
   'client closes with a code': echoed(closeFrame(4001, 'bye'), '4001'),
   'client closes without a code': echoed(closeFrame(), '1005'),
   'client closes, and terminate is slow': echoed(closeFrame(1000), '1000', '/echo?slow'),
@@ -122,7 +122,7 @@ const WAYS: Readonly<Record<string, Way>> = {
 /** Runs one connection. Resolves with what its client got, rejects after `quietMs` of silence. */
 function runConnection (
   port: number,
-  { request, firstFrames = Buffer.alloc(0), when, act, answers = true, quietMs = 60_000 }: Way,
+  { request, firstFrames = Buffer.alloc(0), when, act, answers = true, quietMs = 60_000 }: Scenario,
   alive: Set<RawClient>
 ): Promise<string> {
   return new Promise((resolve, reject) => {
@@ -167,23 +167,23 @@ type Report = Record<'inits' | 'terminates' | 'doubled' | 'peak' | 'connections'
 const TIMEOUT_MS = 280_000
 t.setTimeout(TIMEOUT_MS + 10_000)
 
-const TITLE = `${ROUNDS} times ${CONNECTIONS} connections that end in every way leave no objects`
+const TITLE = `${ROUNDS} times ${CONNECTIONS} connections leak nothing, however they close`
 
 void t.test(TITLE, { timeout: TIMEOUT_MS }, async (t) => {
   const server = await startServerProcess(t, 'churn-server.js', ['--expose-gc'])
   const alive = new Set<RawClient>()
   t.teardown(() => { for (const { socket } of alive) socket.destroy() })
-  const ways = Object.entries(WAYS)
+  const scenarios = Object.entries(SCENARIOS)
   const wrong: Record<string, number> = {}
-  const tryWay = async (name: string, way: Way): Promise<void> => {
-    const saw = await runConnection(server.port, way, alive)
-    if (saw !== way.expected) wrong[`${name}: ${saw}`] = (wrong[`${name}: ${saw}`] ?? 0) + 1
+  const run = async (name: string, scenario: Scenario): Promise<void> => {
+    const saw = await runConnection(server.port, scenario, alive)
+    if (saw !== scenario.expected) wrong[`${name}: ${saw}`] = (wrong[`${name}: ${saw}`] ?? 0) + 1
   }
   const churn = async (connections: number): Promise<void> => {
-    const leave = await gather((way) => tryWay('one of the crowd', way))
-    let left = connections - CROWD
+    const leave = await gather((scenario) => run('a bystander', scenario))
+    let left = connections - BYSTANDERS
     await Promise.all(Array.from({ length: WORKERS }, async () => {
-      while (left > 0) await tryWay(...(ways[left-- % ways.length] as [string, Way]))
+      while (left > 0) await run(...(scenarios[left-- % scenarios.length] as [string, Scenario]))
     }))
     await leave()
   }
@@ -200,40 +200,40 @@ void t.test(TITLE, { timeout: TIMEOUT_MS }, async (t) => {
     t.comment(`${sizes}, CPU ${Math.round((user + system) / 1e6)} s`)
   }
   t.strictSame(wrong, {}, 'each client got the expected frames')
-  t.ok(after.peak >= CROWD + 1, `at least ${CROWD} were open at once`)
+  t.ok(after.peak >= BYSTANDERS + 1, `at least ${BYSTANDERS} were open at once`)
   t.equal(after.connections, 0, 'no socket is left')
   t.ok(after.inits > (ROUNDS * CONNECTIONS) / 2, 'more than half of them had a state')
-  t.strictSame([after.terminates, after.doubled], [after.inits, 0], 'terminate ran once for each of them')
-  t.strictSame(after.listeners, before.listeners, 'no listener of the servers and the process is left')
+  t.strictSame([after.terminates, after.doubled], [after.inits, 0], 'one terminate per init')
+  t.strictSame(after.listeners, before.listeners, 'no listener has leaked')
   // Immediates and timers are those of the report itself.
   const own = { Immediate: 0, Timeout: 0 }
-  t.strictSame({ ...after.resources, ...own }, { ...before.resources, ...own }, 'no resource is left')
+  t.strictSame({ ...after.resources, ...own }, { ...before.resources, ...own }, 'no open handles')
   const objects = await server.ask<Record<string, number>>('objects', 40_000)
   t.equal(Object.keys(objects).length, 5)
   for (const [name, count] of Object.entries(objects)) {
-    t.ok(count <= MOST_OBJECTS, `${count} ${name} objects are left`)
+    t.ok(count <= MAX_OBJECTS, `${count} ${name} objects are left`)
   }
   for (const kind of ['heapUsed', 'external'] as const) {
     const growths = reports.slice(1).map((report, i) => report[kind] - (reports[i] as Report)[kind])
       .sort((a, b) => a - b)
     const median = growths[(ROUNDS - 1) / 2] as number
     const text = `the median round added ${mib(median)} MiB to ${kind}`
-    t.ok(median < MOST_BYTES_EACH * CONNECTIONS, text)
+    t.ok(median < MAX_BYTES_EACH * CONNECTIONS, text)
   }
   await server.ask<number>('close')
   t.equal(await server.exited, 0, 'nothing keeps the process alive')
 })
 
-/** Opens the crowd. Resolves with a function that makes them send once more and leave. */
-async function gather (join: (way: Way) => Promise<void>): Promise<() => Promise<void>> {
+/** Opens the bystanders. Resolves with a function that makes them send again and disconnect. */
+async function gather (join: (scenario: Scenario) => Promise<void>): Promise<() => Promise<void>> {
   const inside: RawClient[] = []
   let gathered: Promise<unknown> = Promise.resolve()
   await new Promise<void>((resolve, reject) => {
-    const way: Way = {
-      ...echoed((client) => { if (inside.push(client) === CROWD) resolve() }, 'hello 1000'),
+    const scenario: Scenario = {
+      ...echoed((client) => { if (inside.push(client) === BYSTANDERS) resolve() }, 'hello 1000'),
       quietMs: 200_000
     }
-    gathered = Promise.all(Array.from({ length: CROWD }, () => join(way)))
+    gathered = Promise.all(Array.from({ length: BYSTANDERS }, () => join(scenario)))
     gathered.catch(reject)
   })
   return async () => {

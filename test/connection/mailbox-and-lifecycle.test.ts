@@ -19,22 +19,22 @@ type Tested = Pick<Mailbox<Scripted>, 'post' | 'offer' | 'close' | 'retain'>
 
 interface Limits { maxMailboxLength: number, maxMailboxBytes: number, maxMailboxInfos: number }
 
-const isFrame = (letter: Scripted): letter is Frame => letter.bytes !== undefined
-const isInfo = (letter: Scripted): boolean => !isFrame(letter) && letter.isSystem !== true
+const isFrame = (item: Scripted): item is Frame => item.bytes !== undefined
+const isInfo = (item: Scripted): boolean => !isFrame(item) && item.isSystem !== true
 
 function act (subject: Tested, log: string[], one: Command, n: number): void {
   const { type, bytes = 0, async = false, actions = [] } = one
-  const letter = { n, async, actions }
+  const item = { n, async, actions }
   if (type === 'close') subject.close()
   else if (type === 'retain') subject.retain(isFrame)
-  else if (type === 'frame') subject.post({ ...letter, bytes })
+  else if (type === 'frame') subject.post({ ...item, bytes })
   else {
-    const taken = subject.offer(type === 'system' ? { ...letter, isSystem: true } : letter)
+    const taken = subject.offer(type === 'system' ? { ...item, isSystem: true } : item)
     log.push(`offers ${n} ${taken}`)
   }
 }
 
-/** The letters that a callback creates are numbered by their creator. */
+/** The items that a callback creates are numbered by their creator. */
 function deliver (subject: Tested, log: string[], { n, actions }: Scripted): void {
   log.push(`starts ${n}`)
   for (const [i, action] of actions.entries()) act(subject, log, action, n * 10 + i)
@@ -51,7 +51,7 @@ class MailboxModel {
 
   constructor (readonly limits: Limits) {}
 
-  /** The part of a limit that the waiting frames use. */
+  /** The fraction of the tighter limit that the queued frames use. */
   get load (): number {
     let [load, frames, sum] = [0, 0, 0]
     for (const { bytes } of this.waiting) {
@@ -63,23 +63,23 @@ class MailboxModel {
     return load
   }
 
-  post (letter: Scripted): void {
+  post (item: Scripted): void {
     if (this.closed) return
-    if (this.running === undefined) return this.#start(letter)
-    this.waiting.push(letter)
+    if (this.running === undefined) return this.#start(item)
+    this.waiting.push(item)
     if (!this.full && this.load >= 1) this.#mark(true)
   }
 
-  offer (letter: Scripted): boolean {
+  offer (item: Scripted): boolean {
     const infos = [...this.waiting, ...this.staged].filter(isInfo).length
-    if (this.closed || (isInfo(letter) && infos >= this.limits.maxMailboxInfos)) return false
-    this.staged.push(letter)
+    if (this.closed || (isInfo(item) && infos >= this.limits.maxMailboxInfos)) return false
+    this.staged.push(item)
     return true
   }
 
   close (): void { this.retain(() => false) }
 
-  retain (isKept: (letter: Scripted) => boolean): void {
+  retain (isKept: (item: Scripted) => boolean): void {
     this.closed = true
     this.waiting = this.waiting.filter(isKept)
     this.staged = []
@@ -103,19 +103,19 @@ class MailboxModel {
     this.#start(next)
   }
 
-  #start (letter: Scripted): void {
-    this.running = letter
-    deliver(this, this.log, letter)
-    if (!letter.async) this.finish()
+  #start (item: Scripted): void {
+    this.running = item
+    deliver(this, this.log, item)
+    if (!item.async) this.finish()
   }
 
   #mark (full: boolean): void {
     this.full = full
-    this.log.push(full ? 'full' : 'read on')
+    this.log.push(full ? 'full' : 'resume')
   }
 }
 
-/** Runs the commands on a mailbox and its model. Counts stops of reading and refused infos. */
+/** Runs the commands on a mailbox and on its model. Counts read pauses and rejected infos. */
 async function compareMailboxes (
   limits: Limits, commands: readonly Command[], seen: { full: number, refused: number }
 ): Promise<void> {
@@ -125,14 +125,14 @@ async function compareMailboxes (
     limits,
     appIo: { loop: new EventLoop() },
     enter: (call, self, arg) => call.call(self, arg),
-    deliver (letter) {
-      deliver(mailbox, log, letter)
-      const end = (): void => { log.push(`ends ${letter.n}`) }
-      if (!letter.async) end()
+    deliver (item) {
+      deliver(mailbox, log, item)
+      const end = (): void => { log.push(`ends ${item.n}`) }
+      if (!item.async) end()
       else finish = () => { end(); mailbox.next() }
-      return !letter.async
+      return !item.async
     },
-    holdReading: (full) => log.push(full ? 'full' : 'read on'),
+    holdReading: (full) => log.push(full ? 'full' : 'resume'),
     mailboxIsLong: () => {}
   })
   const model = new MailboxModel(limits)
@@ -162,7 +162,7 @@ async function compareMailboxes (
     deepStrictEqual([mailbox.length, mailbox.busy], [length, model.running !== undefined])
   }
   for (const [i, one] of commands.entries()) await execute(one, i + 1)
-  // The remaining letters are delivered. Then no letter waits.
+  // The remaining items are delivered. Then no item waits.
   while (model.running !== undefined || model.staged.length > 0) {
     await execute({ type: 'finish' }, 0)
     await execute({ type: 'turn' }, 0)
@@ -172,21 +172,21 @@ async function compareMailboxes (
 
 const from = fc.constantFrom
 const only = <T extends string>(...types: T[]) => fc.record({ type: from(...types) })
-const newLetter = fc.oneof(...weigh<Action>(
+const newItem = fc.oneof(...weigh<Action>(
   [5, fc.record({ type: from('frame'), bytes: fc.nat({ max: 40 }) })], [4, only('info')],
   [1, only('system')]
 ))
-const action = fc.oneof(...weigh([6, newLetter], [1, only('close', 'retain')]))
+const action = fc.oneof(...weigh([6, newItem], [1, only('close', 'retain')]))
 const actions = fc.array(action, { maxLength: 3, size: 'xsmall' })
 const command = fc.oneof(...weigh<Command>(
-  [10, fc.tuple(newLetter, fc.record({ async: fc.boolean(), actions })).map(
-    ([letter, script]) => ({ ...letter, ...script })
+  [10, fc.tuple(newItem, fc.record({ async: fc.boolean(), actions })).map(
+    ([item, script]) => ({ ...item, ...script })
   )],
   [6, only('finish')], [4, only('turn')], [1, only('close', 'retain')],
   [1, fc.record({ type: from('flood'), length: fc.integer({ min: 1, max: 2500 }) })]
 ))
 
-void t.test('random operations on a mailbox have the results of the model', async (t) => {
+void t.test('random operations on a mailbox match the model', async (t) => {
   const settings = runs(LONG ? 3000 : 500)
   const seen = { full: 0, refused: 0 }
   const upTo = (max: number) => fc.integer({ min: 1, max })
@@ -208,12 +208,12 @@ const script = fc.record({
     [1, from('stop', 'detail', 'error', 'throw', 'unsendable', 'no result', 'bad code')]
   ))
 })
-const letter = fc.tuple(script, from('frame', 'frame', 'fragments', 'ping'))
+const item = fc.tuple(script, from('frame', 'frame', 'fragments', 'ping'))
   .map(([one, kind]) => ({ ...one, kind }))
 const op = fc.oneof(...weigh<Op>(
   [10, fc.record({
     type: from('packet'),
-    letters: fc.array(letter, { maxLength: 6, size: 'max' }),
+    letters: fc.array(item, { maxLength: 6, size: 'max' }),
     close: fc.nat({ max: 19 }).map((n) => n === 0)
   })],
   [10, only('release')],
@@ -228,7 +228,7 @@ const plan = fc.record({
   eager: fc.boolean()
 })
 
-void t.test('random operations on a connection have the results of the model', async (t) => {
+void t.test('random operations on a connection match the model', async (t) => {
   const faults = watchProcess(t, 'unhandledRejection')
   const settings = runs(LONG ? 400 : 150)
   const world = new World(t)

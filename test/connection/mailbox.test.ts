@@ -9,7 +9,7 @@ import { connect } from '../helpers/client.ts'
 import { openRaw, text, wire } from '../helpers/raw.ts'
 import { startRoute } from '../helpers/server.ts'
 
-// Its order and its bounds are compared with a model in mailbox-and-lifecycle.test.ts.
+// Ordering and limits are checked against a model in mailbox-and-lifecycle.test.ts.
 
 void t.test('frames of one read are handled in one tick, without a promise', async (t) => {
   const frames = 1000
@@ -55,8 +55,8 @@ void t.test('a connection that posts endless infos to itself does not block othe
 
 interface Numbered extends MailboxItem { readonly n: number }
 
-/** A mailbox for a million letters. */
-function build (deliver: (letter: Numbered) => boolean) {
+/** A mailbox for a million items. */
+function build (deliver: (item: Numbered) => boolean) {
   return new Mailbox<Numbered>({
     limits: { maxMailboxLength: 2e6, maxMailboxBytes: 1e6, maxMailboxInfos: 1e6 },
     appIo: { loop: new EventLoop() },
@@ -67,8 +67,8 @@ function build (deliver: (letter: Numbered) => boolean) {
   })
 }
 
-// With a time per letter that grows with their number, this test would not end in time.
-void t.test('a million letters are delivered in order, frames and infos', async (t) => {
+// This test would time out if the cost per item grew with the length of the queue.
+void t.test('a million items are delivered in order, frames and infos', async (t) => {
   for (const kind of ['frames', 'infos']) {
     const seen = { last: -1, ordered: true }
     const mailbox = build(({ n }) => {
@@ -87,19 +87,19 @@ void t.test('a million letters are delivered in order, frames and infos', async 
   }
 })
 
-void t.test('a handled letter can be collected while others still wait', async (t) => {
+void t.test('a handled item can be garbage collected while others are queued', async (t) => {
   setFlagsFromString('--expose-gc')
   const gc = runInNewContext('gc') as () => void
   const mailbox = build(() => false)
-  const letters = Array.from({ length: 10 }, (_, n) => {
-    const letter = { n, bytes: 1 }
-    mailbox.post(letter)
-    return new WeakRef(letter)
+  const items = Array.from({ length: 10 }, (_, n) => {
+    const item = { n, bytes: 1 }
+    mailbox.post(item)
+    return new WeakRef(item)
   })
   for (let handled = 0; handled < 5; handled++) mailbox.next()
   await turn()
   gc()
-  const isKept = letters.map((ref) => ref.deref() !== undefined)
+  const isKept = items.map((ref) => ref.deref() !== undefined)
   t.notOk(isKept.slice(0, 5).includes(true), 'the handled ones are gone')
   t.notOk(isKept.slice(6).includes(false), 'the waiting ones are kept')
 })

@@ -48,23 +48,40 @@ void t.test("with over: 'wait' the client is slowed down and no message is lost"
   t.ok(ms >= 390, `61 messages at 20 in 200 ms took ${Math.round(ms)} ms`)
 })
 
-void t.test('a bucket is full at first and refills evenly', async (t) => {
+/** Returns buckets for 10 messages per second that were emptied at time 0. */
+function emptyBuckets (): TokenBuckets {
+  const buckets = new TokenBuckets({ messages: 10, intervalMs: 1000 }, 0)
+  buckets.take(10, 0, 0)
+  return buckets
+}
+
+void t.test('a token bucket starts full', async (t) => {
   const buckets = new TokenBuckets({ messages: 10, bytes: 1000, intervalMs: 1000 }, 0)
   for (let i = 0; i < 10; i++) t.equal(buckets.take(1, 1, 0), 0)
-  t.equal(buckets.take(1, 1, 0), 100, 'a tenth of the interval for one message')
-  t.equal(buckets.take(1, 1, 200), 0, 'two tokens were refilled')
-  t.equal(buckets.take(1, 1, 200), 100)
-  t.equal(buckets.take(1, 1, 60_000), 0, 'a bucket never exceeds its capacity')
-  for (let i = 0; i < 9; i++) t.equal(buckets.take(1, 0, 60_000), 0)
-  t.equal(buckets.take(1, 0, 60_000), 100)
-  const bytes = new TokenBuckets({ bytes: 1000 }, 0)
-  t.equal(bytes.take(1, 1000, 0), 0)
-  t.equal(bytes.take(1, 500, 0), 500, 'the default interval is one second')
-  t.equal(bytes.take(1, 0, 499), 1)
-  t.equal(bytes.take(1, 0, 500), 0)
+  t.equal(buckets.take(1, 1, 0), 100, 'one more message waits for a tenth of the interval')
 })
 
-void t.test('a client may have to wait longer than a timer can run', async (t) => {
+void t.test('a token bucket refills continuously', async (t) => {
+  const buckets = emptyBuckets()
+  t.equal(buckets.take(2, 0, 200), 0)
+  t.equal(buckets.take(1, 0, 200), 100)
+})
+
+void t.test('a token bucket never exceeds its capacity', async (t) => {
+  const buckets = emptyBuckets()
+  t.equal(buckets.take(10, 0, 60_000), 0)
+  t.equal(buckets.take(1, 0, 60_000), 100)
+})
+
+void t.test('a byte limit refills over one second by default', async (t) => {
+  const buckets = new TokenBuckets({ bytes: 1000 }, 0)
+  t.equal(buckets.take(1, 1000, 0), 0)
+  t.equal(buckets.take(1, 500, 0), 500)
+  t.equal(buckets.take(1, 0, 499), 1)
+  t.equal(buckets.take(1, 0, 500), 0)
+})
+
+void t.test('a wait above the maximum timer delay causes no warning', async (t) => {
   const warnings = watchProcess(t, 'warning')
   const server = await startLimited(t, { bytes: 1, intervalMs: HOUR, over: 'wait' })
   const raw = await openRaw(t, server.port)

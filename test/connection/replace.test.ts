@@ -7,10 +7,10 @@ import { refuseTopics } from '../helpers/cluster.ts'
 import { startRoute, type Teardown, type TestServer } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 
-/** A session that continues on each new connection, over the memory that its nodes share. */
+/** A session that moves to each new connection. All nodes share this object as their store. */
 class Session {
   owner = ''
-  said = ''
+  transcript = ''
   readonly ends: unknown[] = []
   /** The next message waits for it. */
   hold: Promise<void> | undefined
@@ -29,18 +29,18 @@ class Session {
         const before = this.owner
         this.owner = ws.id
         const ended = before === '' || await ws.server.websock.ref(before).replace()
-        return ws.push(`${this.said} ${ended}`, { said: this.said })
+        return ws.push(`${this.transcript} ${ended}`, { transcript: this.transcript })
       },
-      handleIn: async ({ data }, { said }, ws) => {
+      handleIn: async ({ data }, { transcript }, ws) => {
         const hold = this.hold
         this.hold = undefined
         await hold
-        return ws.push('ok', { said: said + String(data) })
+        return ws.push('ok', { transcript: transcript + String(data) })
       },
-      terminate: async (reason, { said }) => {
+      terminate: async (reason, { transcript }) => {
         await turn()
         this.ends.push(reason)
-        this.said = said
+        this.transcript = transcript
       }
     }, {}, { websock: engine === undefined ? {} : { engine } })
   }
@@ -48,8 +48,8 @@ class Session {
 
 const REPLACED = { type: 'remote', code: 1006, reason: 'replaced' }
 
-/** A client whose messages wait behind a slow one. */
-async function say (t: Teardown, server: TestServer, session: Session) {
+/** Connects a client whose messages are queued behind a slow callback, until `open()`. */
+async function connectWithBacklog (t: Teardown, server: TestServer, session: Session) {
   const client = await connect(t, server.url('/'))
   await client.next()
   const { opened, open } = gate()
@@ -60,14 +60,16 @@ async function say (t: Teardown, server: TestServer, session: Session) {
   return { client, open }
 }
 
-void t.test('connections follow each other, on any node, each with the last state', async (t) => {
+void t.test('replace hands the latest state to a new connection on any node', async (t) => {
   const session = new Session()
   const [one, two] = await session.startTwo(t, (engine) =>
     refuseTopics(engine, (topic) => topic === 't:refused'))
   two.app.websock.subscribe('refused', {})
-  const { client: first, open } = await say(t, one, session)
+  const { client: first, open } = await connectWithBacklog(t, one, session)
   const [second, third] = [await connect(t, two.url('/')), await connect(t, one.url('/'))]
-  for (const { closed } of [first, second]) t.strictSame(await closed, { code: 1008, reason: 'replaced' })
+  for (const { closed } of [first, second]) {
+    t.strictSame(await closed, { code: 1008, reason: 'replaced' })
+  }
   t.equal(third.received.length, 0, 'it waits for the first one')
   open()
   t.equal(await third.next(), 'abc true')
@@ -78,10 +80,10 @@ void t.test('connections follow each other, on any node, each with the last stat
   t.equal(await (await connect(t, one.url('/'))).next(), 'abc true', 'it has ended long ago')
 })
 
-void t.test('it is false when a shutdown has dropped messages', async (t) => {
+void t.test('replace resolves with false if a shutdown has dropped messages', async (t) => {
   const session = new Session()
   const [one, two] = await session.startTwo(t)
-  const { open } = await say(t, one, session)
+  const { open } = await connectWithBacklog(t, one, session)
   const drained = one.app.websock.drain()
   open()
   await drained
@@ -96,10 +98,10 @@ void t.test('a callback that replaces its own connection fails', async (t) => {
   t.equal(await ask(t, server.url('/'), ''), 'FST_WEBSOCK_INVALID_ADDRESS')
 })
 
-void t.test('what a client sent before it closed is handled, also after ref.close', async (t) => {
+void t.test('ref.close does not drop the messages of a client that has closed', async (t) => {
   const session = new Session()
   const server = await session.start(t)
-  const { client, open } = await say(t, server, session)
+  const { client, open } = await connectWithBacklog(t, server, session)
   client.close(1000)
   await client.closed
   server.app.websock.ref(session.owner).close()
@@ -110,7 +112,7 @@ void t.test('what a client sent before it closed is handled, also after ref.clos
   t.equal(await (await connect(t, server.url('/'))).next(), 'abc false', 'before a restart')
 })
 
-void t.test('a terminate whose time was up is waited for', async (t) => {
+void t.test('replace waits for a terminate that has exceeded its timeout', async (t) => {
   const { opened, open } = gate()
   const server = await startRoute(t, {
     init: (_args, ws) => ws.push(ws.id),
@@ -131,8 +133,9 @@ void t.test('a terminate whose time was up is waited for', async (t) => {
   t.ok(isReplaced)
 })
 
-void t.test('a node that is gone, or older, is not waited for', async (t) => {
+void t.test('replace closes a connection on an older node and resolves with false', async (t) => {
   const session = new Session()
+  // An older node does not confirm the replacement.
   const [one, two] = await session.startTwo(t, (engine) => ({
     ...engine,
     publish: (topic, payload) => engine.publish(topic,
@@ -140,10 +143,13 @@ void t.test('a node that is gone, or older, is not waited for', async (t) => {
   }))
   const client = await connect(t, two.url('/'))
   await client.next()
-  const since = performance.now()
-  t.equal(await (await connect(t, one.url('/'))).next(), ' false')
-  t.strictSame(await client.closed, { code: 1008, reason: 'replaced' }, 'the older node closes it')
+  t.equal(await (await connect(t, one.url('/'))).next(4000), ' false')
+  t.strictSame(await client.closed, { code: 1008, reason: 'replaced' })
+})
+
+void t.test('replace resolves with false for a node that no longer exists', async (t) => {
+  const session = new Session()
+  const [one] = await session.startTwo(t)
   session.owner = 'gone.1'
-  t.equal(await (await connect(t, one.url('/'))).next(), ' false')
-  t.ok(performance.now() - since < 8_000)
+  t.equal(await (await connect(t, one.url('/'))).next(4000), ' false')
 })

@@ -16,7 +16,7 @@ const ONE = 'text {"n":1}'
 const TWO = 'text {"n":2}'
 
 /** Results that keep the connection open: the frames, and the next state if it is another. */
-const GOES_ON: ReadonlyArray<[name: string, act: Act, frames: string[], state?: unknown]> = [
+const CONTINUING: ReadonlyArray<[name: string, act: Act, frames: string[], state?: unknown]> = [
   ['nothing', () => {}, []],
   ['the end of a subscription', (ws) => ws.server.websock.subscribe('news', {}), []],
   ['ok()', (ws) => ws.ok(), []],
@@ -57,18 +57,18 @@ const STOPS: ReadonlyArray<[act: Act, frames: string[], reason: object, state?: 
 ]
 
 for (const [mode, wrap] of MODES) {
-  void t.test(`each result of each ${mode} callback sends frames and sets the state`, async (t) => {
+  void t.test(`results of ${mode} callbacks send frames and set the state`, async (t) => {
     const trials = await startTrials(t)
     for (const callback of CALLBACKS) {
       const before = callback === 'init' ? undefined : 'first'
-      for (const [name, act, frames, state] of GOES_ON) {
+      for (const [name, act, frames, state] of CONTINUING) {
         const { raw, trial } = await trials.open(t, callback, wrap(act))
         // An info is handled in a later turn than the frame that made the handler post it.
         await until(() => trial.calls.length > 0)
         raw.write(askState)
         await raw.until(() => wire(raw).length > frames.length)
         const what = `${callback}, ${name}`
-        t.strictSame(wire(raw), [...frames, stateAnswer(state ?? before)], `${what}: frames, the state`)
+        t.strictSame(wire(raw), [...frames, stateAnswer(state ?? before)], what)
         t.strictSame(trial.terminated, [], `${what}: terminate is not called`)
       }
       for (const [act, frames, reason, state] of STOPS) {
@@ -98,7 +98,7 @@ void t.test('each valid close code is sent', async (t) => {
   t.ok(sendable.every((code) => codes.includes(code)), 'they include those of closeCodes')
 })
 
-void t.test('functions of ws can be destructured', async (t) => {
+void t.test('the methods of ws can be destructured', async (t) => {
   const server = await startServer(t, (app) => app.get('/', {
     schema: { websocket: { info: Type.String() } },
     websocketHandler: {
@@ -108,10 +108,10 @@ void t.test('functions of ws can be destructured', async (t) => {
         return push('hello', [] as string[])
       },
       handleInfo (info, state, { ok, push, stop }) {
-        const heard = [...state, info]
-        if (info === 'one') return ok(heard)
-        if (info === 'three') return stop('normal', [4000, 'bye'], heard.join())
-        return push(heard.join(), heard)
+        const received = [...state, info]
+        if (info === 'one') return ok(received)
+        if (info === 'three') return stop('normal', [4000, 'bye'], received.join())
+        return push(received.join(), received)
       },
       handleIn (_message, _state, { pause, resume, postInterval }) {
         pause()
@@ -153,5 +153,5 @@ void t.test('ws has the id, ref, log, signal and subprotocol of the connection',
     seen.add(id)
   }
   t.equal(seen.size, 3, 'ids are unique')
-  t.strictSame(warnings, [], 'many listeners of the signal are no leak')
+  t.strictSame(warnings, [], 'many abort listeners cause no warning')
 })

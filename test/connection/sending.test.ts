@@ -13,7 +13,7 @@ import { gate, turns, until } from '../helpers/until.ts'
 
 type Ws = WebsocketContext<string, string, unknown>
 
-void t.test('ws.send: from a callback, before its result, and from a timer', async (t) => {
+void t.test('ws.send delivers in call order, before and after the result', async (t) => {
   const server = await startRoute(t, {
     handleIn: async (_message, _state, ws) => {
       const answers = [ws.send('1'), ws.send(['2', '3'])]
@@ -29,7 +29,7 @@ void t.test('ws.send: from a callback, before its result, and from a timer', asy
   }
 })
 
-void t.test('a message that ws.send cannot send closes with 1011 and is logged once', async (t) => {
+void t.test('an unsendable ws.send message closes with 1011 and logs once', async (t) => {
   const returned: unknown[] = []
   const server = await startUntyped(t, {
     schema: { websocket: { receive: {}, send: Type.Object({ n: Type.Integer() }) } },
@@ -72,7 +72,7 @@ void t.test('ws.close: earlier messages are sent first, the result is not sent',
   t.strictSame(reasons, ['normal', 'normal', 'error'])
 })
 
-/** A client that does not read, the server's side of its connection, and how that has ended. */
+/** Connects a client that does not read. Also returns its `ws` and its terminate reasons. */
 async function openPaused (
   t: Teardown, options: WebsocketOptions
 ): Promise<{ client: RawClient, ws: Ws, reasons: unknown[] }> {
@@ -87,7 +87,7 @@ async function openPaused (
   return { client, ws: ws as unknown as Ws, reasons }
 }
 
-void t.test('with slowPeer: wait, ws.send is bounded; after the end it is false', async (t) => {
+void t.test('slowPeer wait closes when ws.send exceeds the queue limit', async (t) => {
   const limits = { maxBufferedBytes: 64 * 1024, maxMailboxLength: 4 }
   const { ws, reasons } = await openPaused(t, { slowPeer: 'wait', ...limits })
   let sent = 0
@@ -114,7 +114,7 @@ void t.test('ws.drained resolves when the client has read', async (t) => {
   t.ok(ws.bufferedBytes <= 128 * 1024)
 })
 
-void t.test('a loop of ws.send and ws.drained leaves the event loop to others', async (t) => {
+void t.test('a loop of ws.send and ws.drained yields to the event loop', async (t) => {
   const { opened, open } = gate()
   let count = 0
   const server = await startRoute(t, {
@@ -130,12 +130,12 @@ void t.test('a loop of ws.send and ws.drained leaves the event loop to others', 
   t.ok(count > 0 && count < 100_000, `after ${count} messages`)
 })
 
-void t.test('ws.drained is false when the socket was closed in its time limit', async (t) => {
+void t.test('ws.drained resolves with false when the close timeout expires', async (t) => {
   const { opened: ended, open: end } = gate()
   const drained: boolean[] = []
   const server = await startRoute(t, {
     async handleIn (_message, _state, ws) {
-      // More than the kernel takes.
+      // More than the kernel can buffer.
       ws.send('x'.repeat(16_000_000))
       drained.push(await ws.drained(), ws.send('more'))
       end()
@@ -160,11 +160,11 @@ void t.test('ws.broadcast and ws.publish reach all other connections', async (t)
   const [one, other] = [await connect(t, server.url('/')), await connect(t, server.url('/'))]
   await Promise.all([one.next(), other.next()])
   one.send('go')
-  t.strictSame([await other.next(), await other.next(), await other.next()], ['hello', 'all', 'an info'])
+  for (const expected of ['hello', 'all', 'an info']) t.equal(await other.next(), expected)
   t.equal(await one.next(), 'all')
 })
 
-void t.test('ref.close ends a connection after the call has returned', async (t) => {
+void t.test('ref.close closes the connection asynchronously', async (t) => {
   const refs: Ref[] = []
   const events: unknown[] = []
   const server = await startRoute(t, {
@@ -191,7 +191,7 @@ const RETURNS: Readonly<Record<string, NonNullable<Handler['handleIn']>>> = {
   '/right' (_message, _state, ws) { const result = ws.push('sent'); return result }
 }
 
-void t.test('lost results and unhandled infos are logged once for each route', async (t) => {
+void t.test('unreturned results and unhandled infos warn once per route', async (t) => {
   const server = await startServer(t, (app) => {
     for (const [path, handleIn] of Object.entries(RETURNS)) {
       app.get(path, { websocketHandler: { handleIn } })
@@ -221,7 +221,7 @@ void t.test('missing methods of ws throw an error that names the alternative', a
   }
 })
 
-void t.test('the first task after a FIN is aborted, and can send; not after a close', async (t) => {
+void t.test('a late task can send after a FIN, but not after a close frame', async (t) => {
   const answers: boolean[] = []
   const server = await startRoute(t, {
     init: (_args, ws) => ws.push('ready'),

@@ -9,7 +9,7 @@ import { serveSlowly } from '../helpers/slow-link.ts'
 
 t.jobs = 3
 
-/** They take 1.5 s over the slow link, longer than each limit. */
+/** Takes 1.5 s over the slow link, which is longer than every timeout. */
 const BYTES = randomBytes(1_500_000)
 const PARTS = Array.from({ length: 150 }, (_none, i) => BYTES.subarray(i * 1e4, (i + 1) * 1e4))
 const LIMITS = {
@@ -30,7 +30,7 @@ async function receiveAll (client: Client): Promise<Buffer> {
 
 for (const slowPeer of ['close', 'drop', 'wait'] as const) {
   for (const compress of [false, true]) {
-    const name = `nobody who makes progress is ended over a slow link: ${slowPeer}, ${compress}`
+    const name = `slow transfers do not time out: slowPeer ${slowPeer}, compress ${compress}`
     void t.test(name, { buffered: true }, async (t) => {
       const handlers: Record<string, Handler> = {
         '/one': { init: (_args, ws) => ws.push(BYTES) },
@@ -61,12 +61,12 @@ for (const slowPeer of ['close', 'drop', 'wait'] as const) {
       t.equal(await upload.ask(BYTES), '1500000', 'an upload')
       t.strictSame(await receiveAll(last), BYTES, 'the last messages before our close')
       t.strictSame(await last.closed, { code: 4000, reason: '' })
-      for (let n = 0; n < 100; n++) t.equal(await list.next(), 'tick', 'who receives is not idle')
+      for (let n = 0; n < 100; n++) t.equal(await list.next(), 'tick', 'receiving is activity')
     })
   }
 }
 
-void t.test('who takes nothing is ended, whatever slowPeer', { buffered: true }, async (t) => {
+void t.test('a stuck peer times out with any slowPeer', { buffered: true }, async (t) => {
   for (const slowPeer of ['close', 'drop', 'wait'] as const) {
     const { app } = await startRoute(t, {
       // More than the kernel takes for a peer that does not read.
@@ -81,7 +81,7 @@ void t.test('who takes nothing is ended, whatever slowPeer', { buffered: true },
   }
 })
 
-/** The kernel takes the first 4 MB at once, and then 1.4 MB at a time. */
+/** Throttles a client. The kernel accepts the first 4 MB immediately, then 1.4 MB at a time. */
 function readSlowly ({ socket }: RawClient, bytesPerMs: number): void {
   socket.on('data', (chunk: Buffer) => {
     socket.pause()
@@ -89,7 +89,7 @@ function readSlowly ({ socket }: RawClient, bytesPerMs: number): void {
   })
 }
 
-void t.test('sockets tell how much of a large message has left', { buffered: true }, async (t) => {
+void t.test('progress within one large message counts', { buffered: true }, async (t) => {
   const bytes = randomBytes(16_000_000)
   const kinds = { TCP: {}, TLS: { https: HTTPS } }
   const limits = { heartbeatIntervalMs: 5000, heartbeatTimeoutMs: 5000, closeTimeoutMs: 5000 }
@@ -110,7 +110,7 @@ void t.test('sockets tell how much of a large message has left', { buffered: tru
   }))
 })
 
-void t.test('init may send to a peer that takes 1.4 MB at once', { buffered: true }, async (t) => {
+void t.test('init does not time out while the peer reads', { buffered: true }, async (t) => {
   const bytes = randomBytes(1_000_000)
   const { port, logs } = await startRoute(t, {
     async init (_args, ws) {
@@ -130,7 +130,7 @@ void t.test('init may send to a peer that takes 1.4 MB at once', { buffered: tru
   t.strictSame(logs, [])
 })
 
-const name = 'after a FIN a peer has closeTimeoutMs, however much the handler still sends'
+const name = 'closeTimeoutMs applies after a FIN even if the handler keeps sending'
 void t.test(name, { buffered: true }, async (t) => {
   const { app, logs } = await startRoute(t, {
     async handleIn (_message, _state, ws) {

@@ -1,7 +1,7 @@
 import t from 'tap'
 import type { TerminateReason, WebsocketOptions } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'
-import { frame, openRaw, text, wireUntilClose, type RawClient } from '../helpers/raw.ts'
+import { frame, openRaw, text, type RawClient } from '../helpers/raw.ts'
 import { startRoute, type Teardown, type TestServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 
@@ -11,8 +11,8 @@ const CHUNK = 64 * KIB
 const CHUNKS = 400
 
 /**
- * Answers each message with the same one. Answers `flood` with CHUNKS chunks, each in its own
- * result, by infos that it posts to itself.
+ * Starts an echo server that responds to `flood` with CHUNKS chunks. It posts infos to itself, so
+ * that each chunk is a separate result.
  */
 async function startFlood (t: Teardown, options: WebsocketOptions) {
   const chunk = Buffer.alloc(CHUNK, 'x')
@@ -23,14 +23,14 @@ async function startFlood (t: Teardown, options: WebsocketOptions) {
     },
     handleInfo (n, _state, ws) {
       flood.handled++
-      flood.mostBuffered = Math.max(flood.mostBuffered, ws.bufferedBytes)
+      flood.peakBuffered = Math.max(flood.peakBuffered, ws.bufferedBytes)
       if ((n as number) < CHUNKS) ws.post((n as number) + 1)
       return ws.push(chunk)
     },
     terminate (reason, _state, ws) { flood.ends.push({ reason, dropped: ws.droppedMessages }) }
   }, { closeTimeoutMs: 200, heartbeatIntervalMs: 0, ...options })
   const ends: Array<{ reason: TerminateReason, dropped: number }> = []
-  const flood = { ...server, ends, mostBuffered: 0, handled: 0 }
+  const flood = { ...server, ends, peakBuffered: 0, handled: 0 }
   return flood
 }
 type Flood = Awaited<ReturnType<typeof startFlood>>
@@ -55,22 +55,7 @@ async function untilHandlingStops (t: Asserting, server: Flood): Promise<void> {
   }
 }
 
-void t.test('close: with 1013, behind each message that was accepted before', async (t) => {
-  const limit = 256 * KIB
-  const server = await startFlood(t, { maxBufferedBytes: limit, closeTimeoutMs: 20_000 })
-  const raw = await openPaused(t, server, 'flood')
-  await until(() => server.ends.length > 0, 'the slow peer is not ended')
-  t.match(server.ends[0]?.reason, { code: 1013, error: { code: 'FST_WEBSOCK_SLOW_PEER' } })
-  t.ok(server.mostBuffered <= limit + CHUNK + 16, `${server.mostBuffered} bytes waited`)
-  const { handled } = server
-  raw.socket.resume()
-  t.equal((await wireUntilClose(raw)).at(-1), 'close 1013')
-  const chunks = raw.frames().slice(0, -1)
-  t.ok(chunks.every(({ payload }) => payload.length === CHUNK), 'whole frames')
-  t.ok(chunks.length >= handled - 1 && server.handled === handled, 'nothing is handled after it')
-})
-
-void t.test('drop: messages beyond maxBufferedBytes are counted, others arrive', async (t) => {
+void t.test('drop: messages above maxBufferedBytes are dropped and counted', async (t) => {
   const server = await startFlood(t, { maxBufferedBytes: 256 * KIB, slowPeer: 'drop' })
   const raw = await openPaused(t, server, 'flood')
   while (server.handled < CHUNKS) await checkBystander(t, server)
@@ -90,7 +75,7 @@ void t.test('drop: messages beyond maxBufferedBytes are counted, others arrive',
   t.ok(dropped > 0)
   const all = chunks + dropped
   t.ok(all >= CHUNKS && all <= CHUNKS + lasts, 'each chunk has arrived or was counted')
-  t.ok(server.mostBuffered <= 256 * KIB + CHUNK + 16, `${server.mostBuffered} bytes waited`)
+  t.ok(server.peakBuffered <= 256 * KIB + CHUNK + 16, `${server.peakBuffered} bytes buffered`)
 })
 
 void t.test('wait: the mailbox waits until the peer reads, and no message is lost', async (t) => {
@@ -100,12 +85,12 @@ void t.test('wait: the mailbox waits until the peer reads, and no message is los
   t.ok(server.handled < CHUNKS, `it waits at ${server.handled} of ${CHUNKS}`)
   raw.socket.resume()
   await raw.until((client) => client.frames().length === CHUNKS)
-  t.ok(server.mostBuffered <= 256 * KIB + CHUNK + 16, `${server.mostBuffered} bytes waited`)
+  t.ok(server.peakBuffered <= 256 * KIB + CHUNK + 16, `${server.peakBuffered} bytes buffered`)
   raw.write(text('last'))
   await raw.until((client) => client.frames().at(-1)?.payload.toString() === 'last')
 })
 
-void t.test('wait: it ends at once when its peer leaves or the server closes', async (t) => {
+void t.test('wait: a disconnect or shutdown ends the wait immediately', async (t) => {
   for (const how of ['peer', 'server'] as const) {
     const options = { maxBufferedBytes: 1, slowPeer: 'wait', terminateTimeoutMs: 60_000 } as const
     const server = await startFlood(t, options)
@@ -118,13 +103,13 @@ void t.test('wait: it ends at once when its peer leaves or the server closes', a
   }
 })
 
-void t.test('wait: the mailbox goes on also when the last frame was a pong', async (t) => {
+void t.test('wait: delivery resumes even if the last buffered frame is a pong', async (t) => {
   const much = 'x'.repeat(12 * 1024 * KIB)
   const server = await startRoute(t, {
     handleIn: ({ data }, _state, ws) => ws.push(data === 'much' ? much : data)
   }, { slowPeer: 'wait', maxBufferedBytes: 1000, heartbeatIntervalMs: 0 })
   const raw = await openPaused(t, server)
-  // In all more pongs than may wait for a peer.
+  // Two rounds exceed the limit of unread pongs, unless the count is reset in between.
   for (const round of [1, 2]) {
     raw.socket.pause()
     const pings = Array.from({ length: 900 }, () => frame(9, 'p'.repeat(125)))
@@ -139,7 +124,7 @@ void t.test('wait: the mailbox goes on also when the last frame was a pong', asy
 })
 
 for (const slowPeer of ['wait', 'drop'] as const) {
-  const fate = slowPeer === 'wait' ? 'wait in order, up to the mailbox bounds' : 'are dropped'
+  const fate = slowPeer === 'wait' ? 'are queued, up to the mailbox limits' : 'are dropped'
   void t.test(`${slowPeer}: broadcasts to a peer that does not read ${fate}`, async (t) => {
     const contexts: Array<{ readonly bufferedBytes: number, readonly droppedMessages: number }> = []
     const server = await startRoute(t, {
@@ -165,7 +150,8 @@ for (const slowPeer of ['wait', 'drop'] as const) {
     slow.socket.resume()
     await slow.until(() => slow.frames().length === sent)
     const numbers = slow.frames().slice(1).map(({ payload }) => Number.parseInt(`${payload}`))
-    t.strictSame(numbers, Array.from({ length: sent - 1 }, (_none, n) => n), 'all but the dropped one')
+    const expected = Array.from({ length: sent - 1 }, (_none, n) => n)
+    t.strictSame(numbers, expected, 'all but the dropped one arrive')
     await broadcast()
     await slow.until(() => slow.frames().length === sent)
   })

@@ -7,19 +7,19 @@ import { openRaw, text } from '../helpers/raw.ts'
 import { echo, startRoute, startServer, type Handler } from '../helpers/server.ts'
 
 /** Blocks the event loop of the server, and of its clients. */
-function standStill (): void {
+function blockEventLoop (): void {
   const until = performance.now() + 2000
   while (performance.now() < until);
 }
 
-void t.test('what a peer sent while the server stood still is within its limit', async (t) => {
+void t.test('the burst after an event loop stall is within the rate limit', async (t) => {
   for (const over of ['close', 'wait'] as const) {
     const { port } = await startRoute(t, echo, {
       rateLimit: { messages: 20, intervalMs: 1000, over }
     })
     const raw = await openRaw(t, port)
     raw.write(Buffer.concat(Array.from({ length: 35 }, () => text('x'))))
-    standStill()
+    blockEventLoop()
     const from = performance.now()
     await raw.until((client) => client.frames().length === 35)
     t.ok(performance.now() - from < 700, 'they are not delayed')
@@ -31,7 +31,7 @@ void t.test('what a peer sent while the server stood still is within its limit',
   }
 })
 
-void t.test('hooks and init have their whole time after the server stood still', async (t) => {
+void t.test('an event loop stall does not count towards hook or init timeouts', async (t) => {
   const twice = async (): Promise<void> => {
     await work(100)
     await work(100)
@@ -44,19 +44,19 @@ void t.test('hooks and init have their whole time after the server stood still',
   for (const path of ['/hook', '/init']) {
     const connecting = connect(t, url(path))
     await work(50)
-    standStill()
+    blockEventLoop()
     t.equal(await (await connecting).next(), 'hi', path)
   }
 })
 
-void t.test('a peer that always takes a little has a time limit, too', async (t) => {
+void t.test('progress extends a timeout only up to its maximum', async (t) => {
   let bytesTaken = 0
   const sending = { get bytesTaken () { return bytesTaken++ } }
   const from = performance.now()
   await new Promise<void>((resolve) => {
-    const patience = new ProgressTimeout(sending, new EventLoop(), 5, 50, resolve)
-    t.teardown(() => patience.stop())
+    const timeout = new ProgressTimeout(sending, new EventLoop(), 5, 50, resolve)
+    t.teardown(() => timeout.stop())
   })
   t.ok(performance.now() - from > 49)
-  t.ok(bytesTaken > 2, 'the first limit has begun again')
+  t.ok(bytesTaken > 2, 'the timeout was extended')
 })

@@ -9,7 +9,7 @@ import { openRaw, text, wire } from '../helpers/raw.ts'
 import { startRoute, startServer } from '../helpers/server.ts'
 import { gate, until, watchProcess } from '../helpers/until.ts'
 
-void t.test('a task runs beside the mailbox, is aborted by the end, and ends first', async (t) => {
+void t.test('a task runs concurrently, and is aborted before terminate', async (t) => {
   const events: string[] = []
   const server = await startRoute(t, {
     init: (_args, ws) => {
@@ -34,7 +34,7 @@ void t.test('a task runs beside the mailbox, is aborted by the end, and ends fir
   t.strictSame(server.logs, [], 'the abort of a task is not logged as a failure')
 })
 
-void t.test('a task that fails, at once or later, ends the connection with 1011', async (t) => {
+void t.test('a task that throws or rejects closes the connection with 1011', async (t) => {
   const server = await startEndings(t, {
     handleIn (data, ws) {
       const fail = (): never => { throw new Error(data) }
@@ -51,19 +51,19 @@ void t.test('a task that fails, at once or later, ends the connection with 1011'
 })
 
 /** Rejects with an error of its own when the signal is aborted, as many libraries do. */
-async function callOfLibrary (signal: AbortSignal): Promise<void> {
+async function abortableCall (signal: AbortSignal): Promise<void> {
   await new Promise((_resolve, reject) =>
     signal.addEventListener('abort', () => reject(new TypeError('Request was aborted.'))))
 }
 
-void t.test('a task can be cancelled, and whatever error it ends with is no failure', async (t) => {
+void t.test('errors of a cancelled task are ignored', async (t) => {
   const warnings = watchProcess(t, 'warning')
   let ended = 0
   const server = await startRoute(t, {
     init: (_args, ws) => ws.push('ready', [
       ws.run((signal) => later(60_000, undefined, { signal }).finally(() => { ended++ })),
-      ws.run((signal) => Promise.all(Array.from({ length: 20 }, () => callOfLibrary(signal)))),
-      ws.run(callOfLibrary)
+      ws.run((signal) => Promise.all(Array.from({ length: 20 }, () => abortableCall(signal)))),
+      ws.run(abortableCall)
     ]),
     handleIn: (_message, tasks, ws) => {
       for (const task of tasks.slice(0, 2)) task.cancel()
@@ -79,16 +79,16 @@ void t.test('a task can be cancelled, and whatever error it ends with is no fail
   second.socket.terminate()
   await until(() => ended === 2)
   await server.app.close()
-  t.strictSame([server.logs, warnings], [[], []], 'nor is a signal with many listeners')
+  t.strictSame([server.logs, warnings], [[], []], 'nothing is logged')
 })
 
-void t.test('app.close() lets a task finish, and ends one that lives on', async (t) => {
+void t.test('app.close() lets short tasks finish and aborts endless ones', async (t) => {
   const { opened, open: finish } = gate()
   const server = await startRoute(t, {
     init: ({ query }, ws) => {
       const { task } = query as { task: string }
-      if (task === 'lives on') ws.run(callOfLibrary)
-      else if (task === 'by ws.signal') ws.run(() => callOfLibrary(ws.signal))
+      if (task === 'lives on') ws.run(abortableCall)
+      else if (task === 'by ws.signal') ws.run(() => abortableCall(ws.signal))
       else ws.run(() => opened.then(() => { ws.send('the end') }))
       return ws.push('ready')
     }
@@ -106,12 +106,12 @@ void t.test('app.close() lets a task finish, and ends one that lives on', async 
   t.strictSame(server.logs, [])
 })
 
-void t.test('one connection has at most `maxTasks` tasks at a time', async (t) => {
+void t.test('maxTasks limits the concurrent tasks of a connection', async (t) => {
   const server = await startRoute(t, {
     init: (_args, ws) => ws.ok([] as Array<{ cancel: () => void }>),
     handleIn: ({ data }, tasks, ws) => {
       if (data === 'cancel') tasks.pop()?.cancel()
-      else tasks.push(ws.run(callOfLibrary))
+      else tasks.push(ws.run(abortableCall))
       return ws.push(String(tasks.length))
     }
   }, { maxTasks: 3 })
@@ -124,13 +124,13 @@ void t.test('one connection has at most `maxTasks` tasks at a time', async (t) =
   t.match(server.logs, [{ err: { code: 'FST_WEBSOCK_LIMIT_REACHED', message: /maxTasks/ } }])
 })
 
-void t.test('with `taskOverflow: \'wait\'` messages wait for the end of a task', async (t) => {
+void t.test('with `taskOverflow: \'wait\'` messages wait for a free task slot', async (t) => {
   const gates = Array.from({ length: 7 }, gate)
   let running = 0
   const started: number[] = []
   const server = await startRoute(t, {
     // It lasts as long as the connection, so nobody waits for its end.
-    init: (_args, ws) => { ws.run(callOfLibrary) },
+    init: (_args, ws) => { ws.run(abortableCall) },
     handleIn: ({ data }, _state, ws) => {
       // The running callback may start more than `maxTasks`.
       for (const id of [Number(data), Number(data) + 1]) {
@@ -160,39 +160,48 @@ void t.test('with `taskOverflow: \'wait\'` messages wait for the end of a task',
   t.strictSame(server.logs, [])
 })
 
-void t.test('one connection has at most `maxSubscriptions`, and as many kept topics', async (t) => {
-  const kept = (name: string) => topic<{ Message: string }>(name, { keep: { messages: 1, ms: 1 } })
-  const server = await startServer(t, (app) => app.get('/', {
-    schema: { websocket: { send: Type.String() } },
-    websocketOptions: { maxSubscriptions: 2 },
-    websocketHandler: {
-      handleIn: ({ data }, _state, ws) => {
-        const [does, name = ''] = String(data).split(' ')
-        if (does === 'subscribe') ws.subscribe(name)
-        else if (does === 'follow') void ws.follow(kept(name))
-        else ws.unsubscribe(does === 'leave' ? name : kept(name))
-        return ws.push('done')
-      }
-    }
-  }))
-  const other = await connect(t, server.url('/'))
-  for (const [enter, leave] of [['subscribe', 'leave'], ['follow', 'unfollow']]) {
-    const greedy = await connect(t, server.url('/'))
-    for (const text of [`${enter} a`, `${enter} b`, `${enter} b`, `${leave} a`, `${enter} c`]) {
-      t.equal(await greedy.askJson(text), 'done', text)
-    }
-    greedy.send(`${enter} d`)
-    t.equal((await greedy.closed).code, 1011)
-    t.equal(await other.askJson(`${enter} d`), 'done')
-  }
-  const err = { code: 'FST_WEBSOCK_LIMIT_REACHED', message: /maxSubscriptions/ }
-  t.match(server.logs, [{ err }, { err }])
-})
+const kept = (name: string) => topic<{ Message: string }>(name, { keep: { messages: 1, ms: 1 } })
 
-void t.test('a task answers after a FIN; one that never ends is logged', async (t) => {
+const TOPIC_KINDS = {
+  subscriptions: {
+    join: (ws: any, name: string) => ws.subscribe(name),
+    leave: (ws: any, name: string) => ws.unsubscribe(name)
+  },
+  'followed topics': {
+    join: (ws: any, name: string) => ws.follow(kept(name)),
+    leave: (ws: any, name: string) => ws.unsubscribe(kept(name))
+  }
+}
+
+for (const [kind, { join, leave }] of Object.entries(TOPIC_KINDS)) {
+  void t.test(`maxSubscriptions limits the ${kind} of each connection`, async (t) => {
+    const server = await startServer(t, (app) => app.get('/', {
+      schema: { websocket: { send: Type.String() } },
+      websocketOptions: { maxSubscriptions: 2 },
+      websocketHandler: {
+        init (_args, ws) {
+          // Neither a repeated topic nor one that was left counts.
+          for (const name of ['a', 'b', 'b']) join(ws, name)
+          leave(ws, 'a')
+          join(ws, 'c')
+          return ws.push('at the limit')
+        },
+        handleIn: (_message, _state, ws) => { join(ws, 'd') }
+      }
+    }))
+    const [greedy, other] = [await connect(t, server.url('/')), await connect(t, server.url('/'))]
+    for (const client of [greedy, other]) t.equal(await client.nextJson(), 'at the limit')
+    greedy.send('one more')
+    t.equal((await greedy.closed).code, 1011)
+    const err = { code: 'FST_WEBSOCK_LIMIT_REACHED', message: /maxSubscriptions/ }
+    t.match(server.logs, [{ err }])
+  })
+}
+
+void t.test('a task may send after a FIN until terminateTimeoutMs expires', async (t) => {
   const server = await startEndings(t, {
     handleIn (_data, ws) {
-      // After half of the time, when nothing more is sent to a client that reads too slowly.
+      // After half of the timeout, which is when the server stops sending to slow readers.
       ws.run(() => later(400).then(() => { ws.send('answer'); return gate().opened }))
     }
   }, { maxTasks: 1, taskOverflow: 'wait', terminateTimeoutMs: 600, closeTimeoutMs: 5000 })
@@ -204,7 +213,7 @@ void t.test('a task answers after a FIN; one that never ends is logged', async (
   t.match(server.logs, [{ callback: 'a task of ws.run', err: { message: /ws\.signal/ } }])
 })
 
-void t.test('a broadcast behind much that a task has sent reaches its client', async (t) => {
+void t.test('a broadcast after a large task message is not lost', async (t) => {
   const server = await startRoute(t, {
     init: (_args, ws) => { ws.subscribe('room') },
     handleIn (_message, _state, ws) {

@@ -1,16 +1,16 @@
-import t from 'tap'
+import t, { type Test } from 'tap'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { setInterval, setTimeout as later } from 'node:timers/promises'
 import type { WebsocketRef, WebsocketTimer } from '../../src/index.ts'
-import { connect, endAfter } from '../helpers/client.ts'
+import { connect, connectAndSend, endAfter } from '../helpers/client.ts'
 import { startEndings, type Loose } from '../helpers/endings.ts'
 import { startRoute } from '../helpers/server.ts'
 import { gate } from '../helpers/until.ts'
 
-void t.test('a timer\'s info arrives once, an interval\'s until it is cancelled', async (t) => {
+void t.test('postAfter fires once, and postInterval until it is cancelled', async (t) => {
   const server = await startRoute(t, {
     init: (_args, ws) => {
       const timers = [0, 10].map((ms) => ws.postAfter('cancelled', ms))
@@ -35,7 +35,7 @@ void t.test('a timer\'s info arrives once, an interval\'s until it is cancelled'
   t.equal(received.length, 5)
 })
 
-void t.test('an interval has at most one waiting tick, also with a slow handler', async (t) => {
+void t.test('an interval queues at most one tick behind a slow handler', async (t) => {
   const [started, released] = [gate(), gate()]
   const handled: unknown[] = []
   const server = await startRoute(t, {
@@ -61,54 +61,63 @@ void t.test('an interval has at most one waiting tick, also with a slow handler'
   ref.post('last')
   released.open()
   t.match(await client.closed, { code: 4000 })
-  t.strictSame(handled.sort(), ['one', 'one', 'two'], 'one was handled first, and one of each waited')
+  t.strictSame(handled.sort(), ['one', 'one', 'two'], 'one running tick, and one queued of each')
 })
 
-void t.test('an invalid delay, time, code or reason fails the callback by name', async (t) => {
-  const seconds = Math.floor(Date.now() / 1000) + 3600
-  const calls: Record<string, Loose['init']> = {
-    'Invalid Date': (ws) => ws.closeAt(new Date('tomorrow')),
-    seconds: (ws) => ws.closeAt(seconds),
-    'Date of seconds': (ws) => ws.closeAt(new Date(seconds)),
-    1006: (ws) => ws.closeAt(Date.now(), 1006)
-  }
-  const server = await startEndings(t, {
-    handleIn (text, ws) {
-      const [name = '', ms] = text.split(' ')
-      if (name in ws) ws[name as 'postAfter']('never', Number(ms)).cancel()
-      else calls[text]?.(ws)
-      return ws.push('fine')
-    }
-  })
-  const fail = async (call: string): Promise<{ code: string, message: string }> => {
-    t.equal((await endAfter(t, server.url('/'), call)).code, 1011, call)
-    await server.until('ends')
-    return (server.ends.pop()?.reason as { error: any }).error
-  }
-  for (const [name, least, delays] of [
-    ['postAfter', 0, [-1, NaN, 2147483648, Infinity]],
-    ['postInterval', 1, [0, 0.5, -1, NaN, 2147483648]]
-  ] as const) {
-    for (const ms of delays) {
-      const message = `must be a number of milliseconds from ${least} to 2147483647, got ${ms}`
-      const error = await fail(`${name} ${ms}`)
+type Call = NonNullable<Loose['init']>
+
+/** Makes the call from `handleIn`, and returns the error that closes the connection. */
+async function errorOf (t: Test, call: Call): Promise<unknown> {
+  const server = await startEndings(t, { handleIn: (_text, ws) => { call(ws) } })
+  t.equal((await endAfter(t, server.url('/'), 'go')).code, 1011)
+  await server.until('ends')
+  return (server.ends[0]?.reason as { error: unknown }).error
+}
+
+const DELAYS = [
+  { method: 'postAfter', min: 0, valid: [0, 0.5, 2 ** 31 - 1], invalid: [-1, NaN, Infinity] },
+  { method: 'postInterval', min: 1, valid: [1, 2 ** 31 - 1], invalid: [0, 0.5, -1, NaN] }
+] as const
+
+for (const { method, min, valid, invalid } of DELAYS) {
+  void t.test(`${method} throws for a delay that is out of range`, async (t) => {
+    for (const ms of [...invalid, 2 ** 31]) {
+      const message = `must be a number of milliseconds from ${min} to 2147483647, got ${ms}`
+      const error = await errorOf(t, (ws) => ws[method]('never', ms))
       t.match(error, { code: 'FST_WEBSOCK_INVALID_DELAY', message })
     }
-  }
-  for (const [call, code, message] of [
-    ['Invalid Date', 'INVALID_TIME', /got Invalid Date/],
-    ['seconds', 'INVALID_TIME', /milliseconds .*by 1000/],
-    ['Date of seconds', 'INVALID_TIME', /milliseconds .*by 1000/],
-    ['1006', 'UNSENDABLE', /1006/]
-  ] as const) t.match(await fail(call), { code: `FST_WEBSOCK_${code}`, message })
-  const client = await connect(t, server.url('/'))
-  for (const call of [
-    'postAfter 0', 'postAfter 0.5', 'postAfter 2147483647', 'postInterval 1',
-    'postInterval 2147483647'
-  ]) t.equal(await client.ask(call), 'fine', call)
+  })
+
+  void t.test(`${method} accepts the smallest and the largest delay`, async (t) => {
+    const server = await startEndings(t, {
+      init (ws) {
+        for (const ms of valid) ws[method]('never', ms).cancel()
+        return ws.push('accepted')
+      }
+    })
+    t.equal(await (await connect(t, server.url('/'))).next(), 'accepted')
+  })
+}
+
+void t.test('closeAt throws for an invalid date', async (t) => {
+  const error = await errorOf(t, (ws) => ws.closeAt(new Date('tomorrow')))
+  t.match(error, { code: 'FST_WEBSOCK_INVALID_TIME', message: /got Invalid Date/ })
 })
 
-void t.test('timers end with the connection, and no timer starts after it', async (t) => {
+void t.test('closeAt throws for a time in seconds', async (t) => {
+  const seconds = Math.floor(Date.now() / 1000) + 3600
+  for (const time of [seconds, new Date(seconds)]) {
+    const error = await errorOf(t, (ws) => ws.closeAt(time))
+    t.match(error, { code: 'FST_WEBSOCK_INVALID_TIME', message: /milliseconds .*by 1000/ })
+  }
+})
+
+void t.test('closeAt throws for a close code that cannot be sent', async (t) => {
+  const error = await errorOf(t, (ws) => ws.closeAt(Date.now(), 1006))
+  t.match(error, { code: 'FST_WEBSOCK_UNSENDABLE', message: /1006/ })
+})
+
+void t.test('timers stop when the connection closes, and new ones never fire', async (t) => {
   const calls: unknown[] = []
   let late: WebsocketTimer | undefined
   const server = await startRoute(t, {
@@ -146,40 +155,65 @@ void t.test('no timer keeps the process alive', async (t) => {
   t.equal(await output, 'the timers run\n')
 })
 
-void t.test('a ref reaches its connection from anywhere, until its end', async (t) => {
+/** Connects a client that receives every info. `ref` is its connection's `ws.ref`. */
+async function connectWithRef (t: Test) {
   const refs: WebsocketRef[] = []
   const server = await startRoute(t, {
-    init: (_args, ws) => { refs.push(ws.ref); return ws.push(ws.ref.address) },
-    handleIn: (message, _state, ws) =>
-      ws.push(String(ws.server.websock.ref(String(message.data)).post(`from ${ws.id}`))),
+    init: (_args, ws) => { refs.push(ws.ref) },
+    handleIn: ({ data: address }, _state, ws) => {
+      ws.server.websock.ref(String(address)).post('from another connection')
+    },
     handleInfo: (info, _state, ws) => ws.push(String(info))
   })
-  const [one, two] = [await connect(t, server.url('/')), await connect(t, server.url('/'))]
-  const [first, second] = [String(await one.next()), String(await two.next())]
-  t.not(first, second)
-  one.send(second)
-  t.strictSame([await one.next(), await two.next()], ['true', `from ${first}`])
-  const { websock } = server.app
-  const { post } = refs[0] as WebsocketRef
-  t.equal(JSON.stringify({ ref: refs[0] }), JSON.stringify({ ref: first }))
-  const restored = websock.ref(JSON.parse(JSON.stringify(refs[0])) as string)
-  t.strictSame([post('without its object'), restored.post('restored')], [true, true])
-  t.strictSame([await one.next(), await one.next()], ['without its object', 'restored'])
-  one.close()
-  await one.closed
-  t.equal(await two.ask(first), 'false', 'a ref of an ended connection returns false')
-  t.equal(post('late'), false)
-  for (const address of ['', 'nobody', `${second}x`, '__proto__', 'constructor']) {
+  const client = await connect(t, server.url('/'))
+  return { server, client, websock: server.app.websock, ref: refs[0] as WebsocketRef }
+}
+
+void t.test('a connection can post to another one by its address', async (t) => {
+  const { server, client, ref } = await connectWithRef(t)
+  await connectAndSend(t, server.url('/'), ref.address)
+  t.equal(await client.next(), 'from another connection')
+})
+
+void t.test('a ref serializes to its address and can be restored from it', async (t) => {
+  const { client, websock, ref } = await connectWithRef(t)
+  const address = JSON.parse(JSON.stringify(ref)) as string
+  t.equal(address, ref.address)
+  t.equal(websock.ref(address).post('restored'), true)
+  t.equal(await client.next(), 'restored')
+})
+
+void t.test('ref.post can be destructured', async (t) => {
+  const { client, ref: { post } } = await connectWithRef(t)
+  t.equal(post('hello'), true)
+  t.equal(await client.next(), 'hello')
+})
+
+void t.test('ref.post returns false after the connection has closed', async (t) => {
+  const { client, websock, ref } = await connectWithRef(t)
+  client.close()
+  await client.closed
+  t.equal(ref.post('late'), false)
+  t.equal(websock.ref(ref.address).post('late'), false)
+})
+
+void t.test('ref.post returns false for an unknown address', async (t) => {
+  const { websock, ref } = await connectWithRef(t)
+  for (const address of ['', 'nobody', `${ref.address}x`, '__proto__', 'constructor']) {
     t.equal(websock.ref(address).post('x'), false, address)
   }
-  for (const address of [undefined, null, 5, {}, Object.create(null), refs[1]]) {
+})
+
+void t.test('app.websock.ref throws for an address that is not a string', async (t) => {
+  const { websock, ref } = await connectWithRef(t)
+  for (const address of [undefined, null, 5, {}, Object.create(null), ref]) {
     t.throws(() => websock.ref(address as never), { code: 'FST_WEBSOCK_INVALID_ADDRESS' })
   }
 })
 
 const DAY_MS = 86_400_000
 
-void t.test('closeAt ends the connection at that time', async (t) => {
+void t.test('closeAt closes the connection at the latest time that was set', async (t) => {
   const at = Date.now() + 50
   const server = await startEndings(t, {
     handleIn (_text, ws) {
@@ -192,7 +226,7 @@ void t.test('closeAt ends the connection at that time', async (t) => {
   t.match(server.ends, [{ reason: { type: 'normal' } }])
 })
 
-void t.test('no message is handled after that time, also when messages wait', async (t) => {
+void t.test('queued messages are not handled after the closeAt deadline', async (t) => {
   for (const wait of [
     (until: number) => { while (Date.now() < until); },
     (until: number) => later(until - Date.now() + 1)
@@ -207,7 +241,7 @@ void t.test('no message is handled after that time, also when messages wait', as
   }
 })
 
-void t.test('a time may be far away, in the past, or taken back', async (t) => {
+void t.test('closeAt accepts a distant time, a past time, or a cancellation', async (t) => {
   const server = await startEndings(t, {
     handleIn (text, ws) {
       if (text === 'past') return ws.closeAt(0)
