@@ -3,20 +3,26 @@ import { EventEmitter, once } from 'node:events'
 import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises'
 import type { NatsConnection, NatsSubscription } from './nats-engine.ts'
 
-/** The longest wait for the answer of another server. */
-const ANSWER_TIMEOUT_MS = 1_000
-/** The time in which the servers that have engines become known after a connection. */
+/** How long to wait for the echo from another server. */
+const ECHO_TIMEOUT_MS = 1_000
+/** How long a new connection pending to discover the other servers that have engines. */
 const DISCOVERY_MS = 250
-/** A bound for what a stranger may send. */
+/** Limits memory: any client of the broker can publish server names to the echo subjects. */
 const MAX_SERVERS = 256
-const ID = /^[\w-]{12}$/
+/** The id of a request for whose replies nobody pending. */
+const DISCOVERY_REQUEST = '0'
+const ENGINE_ID = /^[\w-]{12}$/
 
 /**
- * Tells when the other servers of a NATS cluster know the subscriptions of this connection.
+ * Detects when a subscription has propagated to the other servers of a NATS cluster.
  *
- * A server confirms a subscription before the others know it, and passes it on before later
- * messages. So a question that is answered from another server shows that this server knows it. On
- * each server one engine answers: those of a server are a queue group.
+ * A server confirms a subscription before the other servers know of it, but it forwards the
+ * subscription before any later message. So the engine publishes an echo request after subscribing:
+ * a reply from another server proves that this server has the subscription. The engines on one
+ * server form a queue group, so that only one of them replies.
+ *
+ * Subjects, below `<prefix>.echo`: `ask` for requests, `hello` to announce a new engine, and an
+ * engine's id for its replies. Each message is `<server id> <engine id> <request id>`.
  */
 export class NatsEcho {
   readonly #connection: NatsConnection
@@ -24,43 +30,44 @@ export class NatsEcho {
   readonly #id = randomBytes(9).toString('base64url')
   /** The other servers that have engines. */
   readonly #servers = new Set<string>()
-  /** For each question: the servers whose answer is awaited. */
-  readonly #waits = new Map<string, Set<string>>()
-  /** An event for each question that needs no more answers. */
-  readonly #answered = new EventEmitter()
+  /** By request id: the servers that have not replied yet. */
+  readonly #pending = new Map<string, Set<string>>()
+  /** Emits a request id when that request needs no more replies. */
+  readonly #completed = new EventEmitter()
   #subscriptions: NatsSubscription[] = []
   #server = ''
-  #asked = 0
-  #asking: Promise<void> | undefined
+  #requestCount = 0
+  #nextRequest: Promise<void> | undefined
   #discovery: Promise<void> | undefined
 
   constructor (connection: NatsConnection, prefix: string) {
     this.#connection = connection
-    // No topic has this subject: the subjects of topics have one token, or begin with `sha256.`.
+    // Cannot collide with a topic, whose subject has one token or starts with `sha256.`.
     this.#subject = `${prefix}.echo`
   }
 
-  /** Call it when the connection is established. Does nothing on a server without a cluster. */
+  /** Call it after each connect. Does nothing if the server is not part of a cluster. */
   start (): void {
     this.stop()
     const { cluster, server_id: server } = this.#connection.info ?? {}
     if (cluster === undefined || server === undefined) return
     this.#server = server
     this.#subscriptions = [
-      this.#listen('ask', ([from = '', id = '', question = '']) => {
-        this.#meet(from)
-        if (ID.test(id)) this.#send(id, question)
+      this.#listen('ask', ([from = '', id = '', requestId = '']) => {
+        this.#addServer(from)
+        if (ENGINE_ID.test(id)) this.#send(id, requestId)
       }, server),
-      this.#listen('hello', ([from = '']) => this.#meet(from)),
-      this.#listen(this.#id, ([from = '', , question = '']) => {
-        this.#meet(from)
-        const awaited = this.#waits.get(question)
-        if (awaited?.delete(from) === true && awaited.size === 0) this.#answered.emit(question)
+      this.#listen('hello', ([from = '']) => this.#addServer(from)),
+      this.#listen(this.#id, ([from = '', , requestId = '']) => {
+        this.#addServer(from)
+        const awaited = this.#pending.get(requestId)
+        awaited?.delete(from)
+        if (awaited?.size === 0) this.#completed.emit(requestId)
       })
     ]
     this.#send('hello')
-    // The answers tell which servers have engines.
-    this.#send('ask', '0')
+    // The replies reveal which servers have engines.
+    this.#send('ask', DISCOVERY_REQUEST)
     this.#discovery = delay(DISCOVERY_MS, undefined, { ref: false })
   }
 
@@ -68,45 +75,45 @@ export class NatsEcho {
     for (const subscription of this.#subscriptions) subscription.unsubscribe()
     this.#subscriptions = []
     this.#servers.clear()
-    for (const question of this.#waits.keys()) this.#answered.emit(question)
+    for (const requestId of this.#pending.keys()) this.#completed.emit(requestId)
     this.#discovery = undefined
   }
 
   /**
-   * Resolves when all other servers with engines know the subscriptions made before, or after
-   * ANSWER_TIMEOUT_MS.
+   * Resolves when all earlier subscriptions have reached the other servers that have engines, or
+   * after ECHO_TIMEOUT_MS.
    */
-  reached (): Promise<void> {
-    this.#asking ??= this.#ask()
-    return this.#asking
+  propagated (): Promise<void> {
+    this.#nextRequest ??= this.#request()
+    return this.#nextRequest
   }
 
-  async #ask (): Promise<void> {
-    // One question for all subscriptions of a turn.
+  async #request (): Promise<void> {
+    // One request covers all subscriptions of this turn of the event loop.
     await (this.#discovery ?? nextTurn())
     this.#discovery = undefined
-    this.#asking = undefined
+    this.#nextRequest = undefined
     if (this.#subscriptions.length === 0) return
-    // Servers may have joined since: their answers make them known to the next question.
-    if (this.#servers.size === 0) return this.#send('ask', '0')
-    const question = `${++this.#asked}`
+    // Servers may have joined since discovery. Their replies register them for the next request.
+    if (this.#servers.size === 0) return this.#send('ask', DISCOVERY_REQUEST)
+    const requestId = `${++this.#requestCount}`
     const awaited = new Set(this.#servers)
-    this.#waits.set(question, awaited)
-    this.#send('ask', question)
-    await once(this.#answered, question, { signal: AbortSignal.timeout(ANSWER_TIMEOUT_MS) })
-      // The engines of these servers have ended, or may not answer.
+    this.#pending.set(requestId, awaited)
+    this.#send('ask', requestId)
+    await once(this.#completed, requestId, { signal: AbortSignal.timeout(ECHO_TIMEOUT_MS) })
+      // The engines on these servers have stopped, or lack the permission to reply.
       .catch(() => { for (const server of awaited) this.#servers.delete(server) })
-    this.#waits.delete(question)
+    this.#pending.delete(requestId)
   }
 
-  #meet (server: string): void {
+  #addServer (server: string): void {
     if (server === '' || server === this.#server || this.#servers.size >= MAX_SERVERS) return
     this.#servers.add(server)
   }
 
   #listen (
     name: string,
-    handle: (words: readonly string[]) => void,
+    handle: (fields: readonly string[]) => void,
     queue?: string
   ): NatsSubscription {
     return this.#connection.subscribe(`${this.#subject}.${name}`, {
@@ -117,12 +124,12 @@ export class NatsEcho {
     })
   }
 
-  #send (name: string, question = ''): void {
-    const text = `${this.#server} ${this.#id} ${question}`
+  #send (name: string, requestId = ''): void {
+    const text = `${this.#server} ${this.#id} ${requestId}`
     try {
       this.#connection.publish(`${this.#subject}.${name}`, Buffer.from(text, 'latin1'))
     } catch {
-      // The connection is closed, or a stranger sent a name that is no subject.
+      // The connection is closed, which the engine reports, or the sender id was invalid.
     }
   }
 }

@@ -1,28 +1,30 @@
 import type { Socket } from 'node:net'
 
 /**
- * What two processes say to each other. One connects to receive the publications of the other: it
- * sends the requests, and the other confirms them in order, by their number.
+ * The protocol between two processes. A subscriber (`PeerClient`) connects to a publisher
+ * (`PeerServer`) and sends requests, which the publisher acknowledges in order. Frames without a
+ * topic use that field for another value.
  */
 export const frameTypes = {
-  /** Request: from now on send what is published on the topic. */
+  /** Request: start sending the publications of this topic. */
   subscribe: 0,
+  /** Request: stop sending them. */
   unsubscribe: 1,
   /**
-   * Request after the first subscriptions. Its topic is the name of the process. Its payload is not
-   * empty when the process has a log.
+   * Request that follows the initial subscriptions. The topic field is the subscriber's socket
+   * name. The payload is not empty if the subscriber stores history.
    */
   introduce: 2,
-  /** Request without effect: its answer shows that all earlier publications have arrived. */
+  /** Request without an effect. Its acknowledgement proves that earlier publications arrived. */
   probe: 3,
-  /** Answer: the number of requests that are carried out since the last one, for a topic. */
+  /** Acknowledgement. The topic field is the number of requests that it covers. */
   confirm: 4,
-  /** Answer to `introduce`: for how many ms the process has published, for a topic. */
+  /** Reply to `introduce`. The topic field is the publisher's uptime in milliseconds. */
   welcome: 5,
   publication: 6,
-  /** The process stops, and everything it has published was sent. */
+  /** The publisher is shutting down, and has sent everything that it published. */
   goodbye: 7,
-  /** The log of the topic has changed: read it. */
+  /** The history of the topic has changed: read the new entries from the database. */
   changed: 8
 } as const
 
@@ -37,17 +39,17 @@ export interface Frame {
 /** The bytes that may wait for a process that does not read. Beyond them it is cut off. */
 const MAX_WAITING_BYTES = 32 * 1024 * 1024
 /** Length of the frame (4 bytes), its type (1), length of the topic (2). */
-const HEAD_BYTES = 7
+const HEADER_BYTES = 7
 const MAX_FRAME_BYTES = 2 * 1024 * 1024
 
 export function encodeFrame (type: FrameType, topic = '', payload = NOTHING): Buffer {
   const topicBytes = Buffer.byteLength(topic)
-  const bytes = Buffer.allocUnsafe(HEAD_BYTES + topicBytes + payload.length)
+  const bytes = Buffer.allocUnsafe(HEADER_BYTES + topicBytes + payload.length)
   bytes.writeUInt32LE(bytes.length)
   bytes[4] = type
   bytes.writeUInt16LE(topicBytes, 5)
-  bytes.write(topic, HEAD_BYTES)
-  bytes.set(payload, HEAD_BYTES + topicBytes)
+  bytes.write(topic, HEADER_BYTES)
+  bytes.set(payload, HEADER_BYTES + topicBytes)
   return bytes
 }
 
@@ -69,37 +71,39 @@ export function writeFrame (socket: Socket, bytes: Buffer): boolean {
 }
 
 /**
- * Calls `take` for each frame that a socket receives. A socket that sends something else, or whose
- * frame makes `take` throw, is destroyed.
+ * Calls `onFrame` for each frame that a socket receives. Destroys the socket if it receives
+ * anything else, or if `onFrame` throws. A payload is a view of the received chunk.
  */
-export function readFrames (socket: Socket, take: (frame: Frame) => void): void {
+export function readFrames (socket: Socket, onFrame: (frame: Frame) => void): void {
   let parts: Buffer[] = []
   let length = 0
-  let needed = HEAD_BYTES
+  let needed = HEADER_BYTES
   socket.on('data', (chunk: Buffer) => {
     parts.push(chunk)
     length += chunk.length
     if (length < needed) return
     const bytes = parts.length === 1 ? chunk : Buffer.concat(parts)
-    let at = 0
-    needed = HEAD_BYTES
+    let offset = 0
+    needed = HEADER_BYTES
     try {
-      while (length - at >= HEAD_BYTES) {
-        const end = at + bytes.readUInt32LE(at)
-        const payloadAt = at + HEAD_BYTES + bytes.readUInt16LE(at + 5)
-        if (end < payloadAt || end - at > MAX_FRAME_BYTES) throw new RangeError('Not a frame')
+      while (length - offset >= HEADER_BYTES) {
+        const end = offset + bytes.readUInt32LE(offset)
+        const payloadStart = offset + HEADER_BYTES + bytes.readUInt16LE(offset + 5)
+        const isValid = end >= payloadStart && end - offset <= MAX_FRAME_BYTES
+        if (!isValid) throw new RangeError('The peer sent bytes that are not a frame')
         if (end > length) {
-          needed = end - at
+          needed = end - offset
           break
         }
-        const topic = bytes.toString('utf8', at + HEAD_BYTES, payloadAt)
-        take({ type: bytes[at + 4] as number, topic, payload: bytes.subarray(payloadAt, end) })
-        at = end
+        const topic = bytes.toString('utf8', offset + HEADER_BYTES, payloadStart)
+        const type = bytes.readUInt8(offset + 4)
+        onFrame({ type, topic, payload: bytes.subarray(payloadStart, end) })
+        offset = end
       }
     } catch (error) {
       socket.destroy(error as Error)
     }
-    parts = at === length ? [] : [bytes.subarray(at)]
-    length -= at
+    parts = offset === length ? [] : [bytes.subarray(offset)]
+    length -= offset
   })
 }

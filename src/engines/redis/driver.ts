@@ -1,46 +1,46 @@
 import { once } from 'node:events'
 
-/** The most time for finding the masters of a cluster, or the master of sentinels. */
+/** The time limit for discovering the masters of a cluster, or the master behind sentinels. */
 const FIND_TIMEOUT_MS = 10_000
 
-/**
- * The state of a connection. `away`: no socket. `connected`: a socket, but the handshake is not
- * answered yet.
- */
-export type ConnectionState = 'away' | 'connected' | 'ready'
+/** `connected` means that the socket is open but the handshake has not finished. */
+export type ConnectionState = 'disconnected' | 'connected' | 'ready'
 
 export interface ConnectionEvents {
-  /** `state` may have changed. `reason`: the error that caused it, if any. */
+  /** The connection's `state` may have changed. `reason` is the error that caused it, if any. */
   change (reason?: unknown): void
   receive (channel: string, payload: Uint8Array): void
-  /** The connection is open, but may have lost publications or a subscription. */
+  /** The socket is still open, but publications or a subscription may have been lost. */
   broken (reason: unknown): void
 }
 
-/** The name is in lower case. */
+/** A command name in lower case, followed by its arguments. */
 export type RedisCommand = readonly [name: string, ...args: ReadonlyArray<string | Buffer>]
 
 /**
- * One connection of the engine to one server. When it is lost, it drops unsent commands and all
- * subscriptions.
+ * A connection to one server. On a disconnect it drops its unsent commands and its subscriptions,
+ * and restores neither.
  */
 export interface RedisConnection {
-  /** Not defined after `close`. */
+  /** Meaningless after `close`. */
   readonly state: ConnectionState
-  /** Strings in replies are buffers. */
+  /** Sends a command. Strings in the reply are Buffers. */
   send (...command: RedisCommand): Promise<unknown>
   subscribe (channel: string): Promise<unknown>
   unsubscribe (channel: string): Promise<unknown>
   close (): void
 }
 
+/** A server that the engine can open connections to. */
 export interface RedisServer {
   /** Host and port, in a cluster only. */
   readonly address?: string
   connect (events: ConnectionEvents): RedisConnection
-  /** Tells whether the server owns this slot. Used in a cluster only. */
+  /** Returns whether the server owns this slot. Used in a cluster only. */
   has (slot: number): boolean
-  /** Returns another server of the cluster, which had no slots yet when the masters were found. */
+  /**
+   * Returns the cluster node at `address`, which owned no slots when the masters were discovered.
+   */
   at? (address: string): RedisServer
 }
 
@@ -50,55 +50,57 @@ export function socketOf (address: string): { readonly host: string, readonly po
   return { host: address.slice(0, colon), port: Number(address.slice(colon + 1)) }
 }
 
-/** The servers behind a user's client. */
+/** The servers behind a user's client. `node-redis.ts` and `ioredis.ts` each implement it. */
 export interface RedisServers {
   /**
-   * `one`: lost connections reconnect by themselves, as the client's options say. For the other
-   * kinds the engine calls `find` again.
+   * With `one`, a lost connection reconnects automatically, following the client's options. With
+   * the other kinds, the engine calls `find` again.
    */
   readonly kind: 'one' | 'sentinel' | 'cluster'
-  /** Finds the server, or the masters of a cluster. Rejects when they cannot be found now. */
+  /** Discovers the server, or the masters of a cluster. Rejects if they are unavailable. */
   find (): Promise<readonly RedisServer[]>
-  /** Returns the address of the server that a reply of a cluster names, if that is another one. */
+  /** Translates an address in a MOVED or ASK reply, for clients with a NAT mapping. */
   resolve? (address: string): string
 }
 
 export const SLOT_HAS_MOVED = 'A slot of the Redis cluster has moved'
 
-/** Tells an error reply of the server from an error of the client, such as a command timeout. */
+/** Distinguishes a server's error reply from a client-side error, such as a command timeout. */
 export function isErrorReply (error: unknown): error is Error {
   return error instanceof Error && /^[A-Z]+ /.test(error.message)
 }
 
-/** A client of a cluster or of sentinels. */
-export interface Finder {
+/** A temporary cluster or sentinel client that is used for discovery only. */
+export interface DiscoveryClient {
   connect (): Promise<unknown>
-  on (event: 'error', listener: () => void): unknown
+  on (event: 'error', listener: (error: unknown) => void): unknown
 }
 
 /** Connects a client, runs a task, and destroys the client. */
 export async function whileConnected<T> (
-  finder: Finder, destroy: () => unknown, task: () => Promise<T>
+  client: DiscoveryClient, destroy: () => unknown, task: () => Promise<T>
 ): Promise<T> {
   let reason: unknown
-  finder.on('error', ((error: unknown) => { reason = error }) as () => void)
-  // `connect` may never settle when the servers have gone meanwhile.
-  const late = once(AbortSignal.timeout(FIND_TIMEOUT_MS), 'abort').then(() => {
-    throw new Error(`The servers of Redis were not found within ${FIND_TIMEOUT_MS} ms`)
+  client.on('error', (error) => { reason = error })
+  // `connect` may never settle if the servers go down in the meantime.
+  const timeout = once(AbortSignal.timeout(FIND_TIMEOUT_MS), 'abort').then(() => {
+    throw new Error(`The servers of Redis were not found within ${FIND_TIMEOUT_MS} ms: ` +
+      'check the addresses of the cluster nodes or sentinels')
   })
   try {
-    return await Promise.race([finder.connect().then(task), late])
+    return await Promise.race([client.connect().then(task), timeout])
   } catch (error) {
     throw reason ?? error
   } finally {
-    // That of a sentinel of `redis` returns a promise; that of a cluster that is not open throws.
+    // `destroy` of a `redis` sentinel returns a promise, and that of a cluster throws if the
+    // cluster never opened. Neither failure matters for a client that is being discarded.
     Promise.resolve().then(destroy).catch(() => {})
   }
 }
 
 /**
- * Gives options the values that the user's client has at each moment: its password may change
- * while the engine runs.
+ * Makes the named options of a duplicated client read through to the user's client, so that a
+ * password that is rotated at run time also applies to the engine's connections.
  */
 export function followOptions (
   options: object | undefined,

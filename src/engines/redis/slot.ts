@@ -8,26 +8,30 @@ export function slotOf (channel: string): number {
   return (crc & 0xffff) % 16_384
 }
 
-/** The first number in each slot, of those below `tried`. */
-const numbers: string[] = []
-let tried = 0
+/** By slot: the lowest number that hashes to it, among the numbers below `nextCandidate`. */
+const numberBySlot: string[] = []
+let nextCandidate = 0
 
 /**
- * Returns a text that Redis Cluster puts into the slot of this channel when it stands in braces: a
+ * Returns a hash tag (without braces) that maps keys to the slot of `channel`. In a cluster, a
  * script may only use keys and sharded channels of one slot.
  */
 export function tagOf (channel: string): string {
   const hashed = hashedPartOf(channel)
   if (!hashed.includes('}')) return hashed
   const slot = slotOf(channel)
-  // It takes thousands of tries, so the numbers of other slots are kept, too.
-  for (; numbers[slot] === undefined; tried++) numbers[slotOf(`${tried}`)] ??= `${tried}`
-  return numbers[slot]
+  // A tag cannot contain `}`, so search for a number in the same slot. That takes thousands of
+  // attempts, which is why the results for other slots are cached too.
+  while (numberBySlot[slot] === undefined) {
+    const candidate = `${nextCandidate++}`
+    numberBySlot[slotOf(candidate)] ??= candidate
+  }
+  return numberBySlot[slot]
 }
 
 /**
- * Returns the part of a channel that decides about its hash slot: its hash tag, or all of it (Redis
- * Cluster specification).
+ * Returns the part of a channel that determines its slot: its hash tag if it has one, otherwise the
+ * whole name (Redis Cluster specification, "Hash tags").
  */
 function hashedPartOf (channel: string): string {
   const open = channel.indexOf('{')

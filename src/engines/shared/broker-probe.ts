@@ -1,73 +1,71 @@
 export interface BrokerProbeOptions {
   /**
-   * Sends a probe. Resolves with true when it was answered, and with false when the answer is not
-   * known. Must not reject.
+   * Sends a probe, such as a ping. Resolves with true if the broker answered, and with false if the
+   * outcome is unknown. Must not reject.
    */
   readonly probe: () => Promise<boolean>
-  /** Called when a probe was answered. `sentAt`: when it was sent, in ms of `performance.now()`. */
-  readonly proved: (sentAt: number) => void
-  /** Called when nothing has been received for SILENT_TICKS ticks. */
-  readonly silent: () => void
+  /** Called with the time at which an answered probe was sent, in ms of `performance.now()`. */
+  readonly onAnswer: (sentAt: number) => void
+  /** Called on every tick once nothing has been received for TIMEOUT_TICKS ticks. */
+  readonly onTimeout: () => void
 }
 
 const TICK_MS = 1_000
 /**
- * Counted in ticks, not in milliseconds: a process that was suspended, or whose event loop was
- * blocked, reads the received data before its next tick. With TICK_MS a silent broker is noticed
- * after 6 to 7 s; the library promises 10 s.
+ * The timeout counts ticks instead of milliseconds, so that a process that was suspended or blocked
+ * reads its sockets before it blames the broker. An unresponsive broker is detected after 6 to 7 s;
+ * the documented limit is 10 s.
  */
-const SILENT_TICKS = 6
+const TIMEOUT_TICKS = 6
 
-/**
- * Detects a silent connection: sends a probe each second, and calls `silent` when nothing is
- * received.
- */
+/** A heartbeat for a broker connection: probes it every second, and reports a timeout. */
 export class BrokerProbe {
   readonly #options: BrokerProbeOptions
   #timer: NodeJS.Timeout | undefined
-  #isWaiting = false
+  #isProbeInFlight = false
   #silentTicks = 0
 
   constructor (options: BrokerProbeOptions) {
     this.#options = options
   }
 
-  /** Idempotent. */
+  /** Starts probing. Idempotent. */
   start (): void {
     if (this.#timer !== undefined) return
     this.#silentTicks = 0
     this.#timer = setInterval(() => this.#tick(), TICK_MS).unref()
   }
 
-  /** Idempotent. */
+  /** Stops probing, and ignores the answer to a probe in flight. Idempotent. */
   stop (): void {
     clearInterval(this.#timer)
     this.#timer = undefined
-    this.#isWaiting = false
+    this.#isProbeInFlight = false
   }
 
   /**
-   * Resets the silence count. Call it for everything received: it shows that the other end is
-   * alive, but not that all earlier publications have arrived.
+   * Restarts the timeout. Call it for everything received. Unlike an answered probe, that shows
+   * only that the broker is alive, not that all earlier publications have arrived.
    */
-  heard (): void {
+  recordActivity (): void {
     this.#silentTicks = 0
   }
 
   #tick (): void {
-    if (++this.#silentTicks > SILENT_TICKS) return this.#options.silent()
-    if (!this.#isWaiting) void this.#probe()
+    if (++this.#silentTicks > TIMEOUT_TICKS) return this.#options.onTimeout()
+    if (!this.#isProbeInFlight) void this.#probe()
   }
 
   async #probe (): Promise<void> {
     const timer = this.#timer
     const sentAt = performance.now()
-    this.#isWaiting = true
+    this.#isProbeInFlight = true
     const isAnswered = await this.#options.probe()
+    // Probing was stopped or restarted in the meantime.
     if (timer !== this.#timer) return
-    this.#isWaiting = false
+    this.#isProbeInFlight = false
     if (!isAnswered) return
-    this.heard()
-    this.#options.proved(sentAt)
+    this.recordActivity()
+    this.#options.onAnswer(sentAt)
   }
 }
