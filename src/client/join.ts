@@ -2,8 +2,8 @@ import type { WireJoin } from '../wire/join.ts'
 import { ReplyError } from '../wire/reply.ts'
 import { ClientError } from './client-error.ts'
 import { startTimer } from './environment.ts'
-import { createRef, kLink, type Link } from './link.ts'
-import { drawWaitMs } from './retry.ts'
+import { createRef, kLink, type Link } from './internals.ts'
+import { drawWaitMs } from './backoff.ts'
 import type {
   Client, ClientContract, ClientState, Incoming, Joins, JoinOptions, JoinRequest, Subscription
 } from './types.ts'

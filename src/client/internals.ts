@@ -1,7 +1,7 @@
 import type { Queued } from './bounded-queue.ts'
 import type { ClientErrorCode } from './client-error.ts'
 import { environment } from './environment.ts'
-import type { Data } from './pace.ts'
+import type { Data } from './pacer.ts'
 import type { SafeCall } from './safe-call.ts'
 import type { ClientOptions, ClientSide } from './types.ts'
 
