@@ -1,79 +1,85 @@
+import { DEFAULT_MAX_BYTES, DEFAULT_MAX_MESSAGES } from './defaults.ts'
 import type { QueueOptions } from './types.ts'
 
-export interface Queued {
-  /** In bytes. */
+export type QueueLimits = Pick<QueueOptions, 'maxMessages' | 'maxBytes' | 'policy'>
+
+/** An item of a `BoundedQueue`. It holds its own links, so it can be in one queue only. */
+export interface QueueItem {
+  /** In bytes. It must not change while the item is queued. */
   readonly size: number
-  /** For the pace it counts as at least so many messages. Default: 1. */
-  readonly weight?: number
-  /** The neighbours in the queue. `next` is undefined outside of a queue. */
-  next?: Queued | undefined
-  previous?: Queued
+  next?: QueueItem | undefined
+  previous?: QueueItem | undefined
 }
 
 /**
- * A queue, first in first out, that is bounded by count and bytes. A linked list, so that no
- * operation takes longer in a long queue.
+ * A FIFO queue with limits on its length and its bytes. It is a doubly linked list, so that an
+ * item, such as an aborted request, can be removed from the middle in constant time.
  */
-export class BoundedQueue<T extends Queued> {
-  readonly #options: QueueOptions
-  /** The end of the list is its beginning, too. */
-  readonly #end = { size: 0 } as T
+export class BoundedQueue<T extends QueueItem> {
+  readonly #limits: QueueLimits
+  #first: QueueItem | undefined
+  #last: QueueItem | undefined
   #length = 0
   #bytes = 0
 
-  constructor (options: QueueOptions = {}) {
-    this.#options = options
-    this.#end.next = this.#end.previous = this.#end
+  constructor (limits: QueueLimits = {}) {
+    this.#limits = limits
   }
 
-  /** Returns the items that were removed to make room. Undefined when the item was refused. */
-  add (item: T): T[] | undefined {
-    const { maxMessages = 1024, maxBytes = 1_000_000, policy = 'refuse' } = this.#options
-    const gone: T[] = []
-    if (item.size > maxBytes || maxMessages < 1) return
-    while (this.#length >= maxMessages || this.#bytes + item.size > maxBytes) {
-      if (policy === 'refuse') return
-      const last = this.#end[policy === 'drop-oldest' ? 'next' : 'previous'] as T
-      this.remove(last)
-      gone.push(last)
-    }
-    this.#insert(item, this.#end)
-    return gone
+  get first (): T | undefined {
+    return this.#first as T | undefined
   }
 
   /**
-   * Puts an item behind another one, or in front of all, whatever the bounds. It may be in the
-   * queue.
+   * Appends an item. Returns the items that were evicted to make room for it, or undefined when
+   * the item was rejected.
    */
-  put (item: T, previous: T = this.#end): void {
+  add (item: T): T[] | undefined {
+    const {
+      maxMessages = DEFAULT_MAX_MESSAGES, maxBytes = DEFAULT_MAX_BYTES, policy = 'refuse'
+    } = this.#limits
+    if (item.size > maxBytes || maxMessages < 1) return undefined
+
+    const evicted: T[] = []
+    while (this.#length >= maxMessages || this.#bytes + item.size > maxBytes) {
+      if (policy === 'refuse') return undefined
+      const victim = (policy === 'drop-oldest' ? this.#first : this.#last) as T
+      this.remove(victim)
+      evicted.push(victim)
+    }
+    this.#insert(item, this.#last, undefined)
+    return evicted
+  }
+
+  /** Inserts or moves an item to the front, regardless of the limits. */
+  prepend (item: T): void {
     this.remove(item)
-    this.#insert(item, previous.next as T)
-  }
-
-  #insert (item: T, next: T): void {
-    const previous = next.previous as T
-    item.next = next
-    item.previous = previous
-    previous.next = next.previous = item
-    this.#length++
-    this.#bytes += item.size
-  }
-
-  /** For `put`, which also takes what this is in an empty queue. */
-  get last (): T { return this.#end.previous as T }
-
-  get first (): T | undefined {
-    return this.#length ? this.#end.next as T : undefined
+    this.#insert(item, undefined, this.#first)
   }
 
   /** Does nothing when the item is not in the queue. */
   remove (item: T): void {
-    const { next, previous } = item
-    if (!next) return
-    next.previous = previous as T
-    ;(previous as T).next = next
+    const { previous, next } = item
+    if (!previous && item !== this.#first) return
+    this.#link(previous, next)
+    item.previous = undefined
     item.next = undefined
     this.#length--
     this.#bytes -= item.size
+  }
+
+  #insert (item: T, previous: QueueItem | undefined, next: QueueItem | undefined): void {
+    this.#link(previous, item)
+    this.#link(item, next)
+    this.#length++
+    this.#bytes += item.size
+  }
+
+  /** Makes two items neighbours. Undefined stands for an end of the queue. */
+  #link (previous: QueueItem | undefined, next: QueueItem | undefined): void {
+    if (previous) previous.next = next
+    else this.#first = next
+    if (next) next.previous = previous
+    else this.#last = previous
   }
 }

@@ -1,20 +1,28 @@
 import type { WebSocketConstructor } from './types.ts'
 
-/** Globals that not every environment has. */
+/** The globals that some of browsers, Node, React Native and jsdom lack. */
 interface Environment {
   readonly WebSocket?: WebSocketConstructor
   readonly crypto?: { getRandomValues (random: Uint32Array): Uint32Array }
   readonly document?: { readonly hidden: boolean }
   readonly navigator?: { readonly onLine?: boolean }
-  addEventListener? (
-    type: string, listener: () => void, options: { signal: AbortSignal }
-  ): void
+  addEventListener? (type: string, listener: () => void, options: { signal: AbortSignal }): void
 }
 
 export const environment: Environment = globalThis as Environment
 
+/**
+ * Extra time before a response counts as missing. After the event loop was blocked, a timer can
+ * fire before a response that has already arrived is read.
+ */
+export const READ_GRACE_MS = 100
+
+/** About 23 days. `setTimeout` fires immediately for a delay of 2 ** 31 ms or more. */
+const MAX_TIMER_MS = 2e9
+
 export type Timer = ReturnType<typeof setTimeout>
 
-/** Calls `run` after this time, or after 23 days: a timer with a longer time fires at once. */
-export const startTimer = (run: () => unknown, ms: number): Timer =>
-  setTimeout(run, Math.min(ms, 2e9))
+/** A `setTimeout` that accepts any delay, including `Infinity`. */
+export function startTimer (callback: () => unknown, ms: number): Timer {
+  return setTimeout(callback, Math.min(ms, MAX_TIMER_MS))
+}

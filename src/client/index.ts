@@ -1,21 +1,19 @@
-export { ClientError } from './client-error.ts'
 export { ReplyError } from '../wire/reply.ts'
+export { ClientError } from './client-error.ts'
 export { connect } from './client.ts'
 export { join } from './join.ts'
 
 export type { Codec } from '../wire/codec.ts'
 export type { ClientErrorCode } from './client-error.ts'
+export type { ClientContract, Incoming, JoinRequest, JoinResult, Outgoing } from './contract.ts'
 export type {
   Client,
-  ClientContract,
   ClientOptions,
   ClientState,
   ConnectionEnd,
   Failure,
   GiveUp,
-  Incoming,
   JoinOptions,
-  JoinRequest,
   PingOptions,
   QueueOptions,
   RequestOptions,

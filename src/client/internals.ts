@@ -1,44 +1,49 @@
-import type { Queued } from './bounded-queue.ts'
-import type { ClientErrorCode } from './client-error.ts'
-import { environment } from './environment.ts'
-import type { Data } from './pacer.ts'
+import type { Codecs } from './codecs.ts'
+import type { Reconnector } from './reconnector.ts'
 import type { SafeCall } from './safe-call.ts'
-import type { ClientOptions, ClientSide } from './types.ts'
+import type { SendQueue } from './send-queue.ts'
+import type { UntypedOptions } from './types.ts'
 
-export type Options = ClientOptions<ClientSide, string, string>
+/** A received message whose fields the client reads. */
 export type Fields = Readonly<Record<string, unknown>>
 
-/** An outgoing message. */
-export interface OutgoingMessage extends Queued {
-  /** Encoded by each codec. */
-  readonly data: readonly Data[]
-  /** The bytes of `data`. Set when the message has to wait. */
-  size: number
-  /** Called when the message will not be sent. For a request, also when it will not be answered. */
-  readonly fail: (code: ClientErrorCode) => void
-  /** Called before each sending of a request. Returns false when it is too late for it. */
-  readonly begin?: () => boolean
-}
-
-/** What `join` needs of a client. It is no method, so that bundles without it stay small. */
-export interface Link {
-  readonly options: Options
-  readonly safeCall: SafeCall
-  /** Queues a message, also while the client is open. Returns a function that takes it back. */
-  readonly enqueue: (message: object, parts: Partial<OutgoingMessage>, isFirst?: boolean) => () => void
-  joiner?: { changed (): void, received (message: Fields): void }
-}
-
-export const kLink = Symbol.for('fastify-websock.link')
+/**
+ * The key of the function that returns the internals of a client. It is a registered symbol, so
+ * that `join` also works when a bundle contains both the CommonJS and the ES module build.
+ */
+export const kInternals = Symbol.for('fastify-websock.client')
 
 /**
- * Creates a reference that nobody can guess: a server may keep it as the id of the message, and
- * show it to others. It has 15 digits, which also a server that makes numbers of them gives back.
+ * What `join` needs from a client. `join` is a separate function rather than a method, so that
+ * bundlers can leave it out, and so that existing mocks of `Client` still compile.
  */
-export function createRef (): string {
-  const random = new Uint32Array(2)
-  // React Native has no `crypto`.
-  const drawn = environment.crypto?.getRandomValues(random) ??
-    random.map(() => Math.random() * 2 ** 32)
-  return drawn.join('').slice(0, 15)
+export interface ClientInternals {
+  readonly options: UntypedOptions
+  readonly codecs: Codecs
+  readonly queue: SendQueue
+  readonly safeCall: SafeCall
+  readonly connection: Reconnector
+  /** The joins that have not ended, oldest first. */
+  readonly joins: Set<JoinHooks>
+}
+
+/** What a client calls on each of its joins. */
+export interface JoinHooks {
+  /** Called with each received message. */
+  receive (message: Fields): void
+  /** Called when a connection or an attempt has ended, and when the client is closed. */
+  disconnected (): void
+}
+
+/**
+ * True for a reply or a revocation, including that of a join that has been left. A route with
+ * `joins` strips these fields from its other messages.
+ */
+export function isJoinControl ({ $reply, $ended }: Fields): boolean {
+  return ($ended ?? $reply) !== undefined
+}
+
+/** True for the `$topic` of a kept topic that a join follows: it has a copy number after a dot. */
+export function isKeptTopic (topic: unknown): boolean {
+  return typeof topic === 'string' && topic.includes('.')
 }

@@ -1,37 +1,72 @@
-import type { Queued } from './bounded-queue.ts'
-import type { QueueOptions } from './types.ts'
+import { DEFAULT_MESSAGES_PER_SECOND } from './defaults.ts'
 
-export type Data = string | Uint8Array<ArrayBuffer>
+/** Rate limit closes do not slow the queue below this many messages per second. */
+const MIN_RATE = 0.5
+/** The messages of this much time may be sent in one burst. */
+const BURST_MS = 500
+/** Messages that are sent early delay the rest of the queue by about this much at most. */
+const MAX_DEBT_MS = 200
+/** Servers also limit bytes, so a message larger than this counts as several. */
+const TYPICAL_MESSAGE_BYTES = 2000
 
-/** What a queue may send in this time leaves at once. */
-export const BURST_MS = 500
-/** Messages that join a queue delay those in it by this time at most. */
-export const MAX_DELAY_MS = 200
-// The rate limits of servers count bytes, too: a larger message counts as several.
-const USUAL_BYTES = 2000
+/**
+ * Limits the rate at which a backlog is sent, so that it does not trip the server's `rateLimit`.
+ * It is a token bucket measured in time: at 50 messages per second, each message costs 20 ms.
+ */
+export class Pacer {
+  readonly #configuredRate: number
+  /** Messages per second. Lower than configured from a rate limit close until `recover`. */
+  #rate: number
+  /**
+   * The lowest rate so far, which applies to joins. They are sent again on every connection, so at
+   * the configured rate they would trip the same limit after each reconnect.
+   */
+  #lowestRate: number
+  /** The time, by `performance.now`, at which the messages sent so far are paid for. */
+  #paidAt = -Infinity
 
-/** Returns the time that a queue needs for a message. */
-export function costOf (
-  { size, weight = 1 }: Queued, { messagesPerSecond = 50 }: QueueOptions = {}
-): number {
-  return Math.max(weight, size / USUAL_BYTES) * 1000 / messagesPerSecond
-}
-
-/** Returns an ArrayBuffer as bytes, and other data as it is. Throws for undefined. */
-export function toData (data: string | Uint8Array | ArrayBuffer): Data {
-  return (data as Data).length >= 0 ? data as Data : new Uint8Array(data as ArrayBuffer)
-}
-
-/** The size of data in bytes: text as UTF-8. */
-export function sizeOf (data: Data): number {
-  let size = data.length
-  // Not by a TextEncoder: jsdom and some engines have none.
-  if (typeof data === 'string') {
-    for (let index = data.length; index--;) {
-      const unit = data.charCodeAt(index)
-      // Each half of a surrogate pair has two bytes.
-      if (unit > 0x7f) size += unit > 0x7ff && (unit & 0xf800) !== 0xd800 ? 2 : 1
-    }
+  constructor (messagesPerSecond = DEFAULT_MESSAGES_PER_SECOND) {
+    this.#configuredRate = messagesPerSecond
+    this.#rate = messagesPerSecond
+    this.#lowestRate = messagesPerSecond
   }
-  return size
+
+  /** Returns the cost of a message in milliseconds. */
+  costOf (bytes: number, isControl: boolean): number {
+    const messages = Math.max(1, bytes / TYPICAL_MESSAGE_BYTES)
+    return messages * 1000 / (isControl ? this.#lowestRate : this.#rate)
+  }
+
+  /** Returns the milliseconds until a message of this cost is due. 0 or less: it is due now. */
+  delayFor (costMs: number): number {
+    return this.#debtMs() + Math.min(costMs, BURST_MS)
+  }
+
+  /** Accounts for a message that is being sent. */
+  charge (costMs: number): void {
+    const debtMs = this.#debtMs()
+    if (debtMs <= MAX_DEBT_MS) this.#paidAt = performance.now() + debtMs + costMs
+  }
+
+  /** Allows a full burst, because the server's limit starts afresh with each connection. */
+  refill (): void {
+    this.#paidAt = -Infinity
+  }
+
+  /** Halves the rate. An unlimited rate falls back to the default. */
+  slowDown (): void {
+    const slower = this.#rate === Infinity ? DEFAULT_MESSAGES_PER_SECOND : this.#rate / 2
+    this.#rate = Math.min(this.#rate, Math.max(slower, MIN_RATE))
+    this.#lowestRate = Math.min(this.#lowestRate, this.#rate)
+  }
+
+  /** Returns to the configured rate. */
+  recover (): void {
+    this.#rate = this.#configuredRate
+  }
+
+  /** Negative while there is credit for a burst. */
+  #debtMs (): number {
+    return Math.max(this.#paidAt - performance.now(), -BURST_MS)
+  }
 }

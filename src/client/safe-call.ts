@@ -1,14 +1,16 @@
-/** Calls a function of the application. Reports an error that it throws or rejects with. */
-export type SafeCall = <T>(call: () => T) => T | undefined
+/** Calls a callback of the application. Returns undefined when it throws. */
+export type SafeCall = <T>(callback: () => T) => T | undefined
 
 /**
- * Creates a `SafeCall`. It calls `onError` once for each error, after the running code. Without
- * `onError` the error is an unhandled rejection. An error that `onError` throws is one too.
+ * Creates a `SafeCall`, which keeps a failing callback from interrupting the client.
+ *
+ * What the callback throws or rejects with is passed to `onError` asynchronously. Without
+ * `onError`, or when `onError` itself throws, the error becomes an unhandled rejection.
  */
 export function createSafeCall (onError: ((error: unknown) => void) | undefined): SafeCall {
-  return (call) => {
+  return (callback) => {
     try {
-      const result = call()
+      const result = callback()
       if (result instanceof Promise) void result.catch(onError)
       return result
     } catch (error) {

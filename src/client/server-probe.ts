@@ -1,109 +1,138 @@
-import { environment, startTimer, type Timer } from './environment.ts'
+import { environment, READ_GRACE_MS, startTimer, type Timer } from './environment.ts'
 
-// A timer that is this late means that the computer slept, or that the page is hidden in Safari.
-// Other browsers run the timers of hidden pages once a minute. Servers drop a connection after less
-// silence than this.
+/**
+ * A timer that is this late means that the computer slept, or that the page is hidden in Safari.
+ * Other browsers run the timers of hidden pages once a minute. Servers drop a connection after less
+ * silence than this.
+ */
 export const ASLEEP_MS = 120_000
-// When a timer is this late, the ping or its answer may have been late, too.
+/** When a timer is this late, the ping or its pong may have been delayed too, so it is repeated. */
 const LATE_MS = 2000
-// The time to read what has arrived before an answer is missing.
-export const READING_MS = 100
-// The speed of a slow network: 100 kB a second.
-const BYTES_PER_MS = 100
-// For what was sent before a message: `send` leaves so much in a socket by default.
-// `bufferedAmount` does not tell what is left: Chrome takes at least 5 MB off the socket at once.
+/** The assumed speed of a slow network: 100 kB per second. */
+const SLOW_BYTES_PER_MS = 100
+/**
+ * The most upload time that is assumed for earlier messages: that of the default
+ * `maxBufferedBytes`. It has to be estimated, because `bufferedAmount` does not show what is left
+ * to upload: Chrome takes 5 MB and more out of it immediately.
+ */
 const MAX_UPLOAD_MS = 160_000
 
-export interface Ping {
+export interface ProbeOptions {
   readonly intervalMs: number
   readonly timeoutMs: number
-  /** Undefined: only late timers are detected. */
-  readonly send: (() => void) | undefined
+  /** Undefined when pings are off. The probe then only detects that the computer has slept. */
+  readonly sendPing: (() => void) | undefined
 }
 
-/** Detects that an open connection is dead, by pings of the application and by late timers. */
-export class ServerProbe {
-  readonly #ping: Ping
-  readonly #end: (reason: string) => void
-  #timer: Timer | undefined
-  /** When the timer is due. */
-  #dueAt = 0
-  /** The same by `performance.now`, which may stand still while the computer sleeps. */
-  #dueAwakeAt = 0
-  /** The number of timers to wait for an answer to the ping. 0: no ping was sent. */
-  #waits = 0
-  /** Doubles with each missing answer, because it may wait behind a large message. */
-  #patience = 1
-  /** When a slow network has carried what was sent so far, on the clock of `performance.now`. */
-  #carriedAt = 0
+/**
+ * - `idle`: the next ping is due after `intervalMs` without a message.
+ * - `awaiting-pong`: a ping was sent. Any message counts as its pong.
+ * - `grace`: the timeout has passed, but a pong may still be waiting to be read.
+ */
+type Phase = 'idle' | 'awaiting-pong' | 'grace'
 
-  /** `end` is called for a connection that is dead or probably dead. */
-  constructor (ping: Ping, end: (reason: string) => void) {
-    this.#ping = ping
-    this.#end = end
+/** Detects a dead connection that TCP has not noticed, by pings and by timers that fire late. */
+export class ServerProbe {
+  readonly #options: ProbeOptions
+  readonly #onDead: (reason: string) => void
+  #phase: Phase = 'idle'
+  #timer: Timer | undefined
+  /** When the timer is due, by `Date.now`, which keeps running while the computer sleeps. */
+  #dueAt = 0
+  /** The same by `performance.now`, which may stop while the computer sleeps. */
+  #monotonicDueAt = 0
+  /** Doubles with each missing pong, which may have been stuck behind a large download. */
+  #timeoutFactor = 1
+  /** When a slow network would have uploaded everything sent so far, by `performance.now`. */
+  #uploadedAt = 0
+
+  constructor (options: ProbeOptions, onDead: (reason: string) => void) {
+    this.#options = options
+    this.#onDead = onDead
   }
 
   start (): void {
-    this.#wait(0, this.#ping.intervalMs)
+    this.#enter('idle', this.#options.intervalMs)
   }
 
   stop (): void {
     clearTimeout(this.#timer)
   }
 
-  /** Must be called for each received message. */
-  hear (): void {
+  /** Must be called for each received frame. */
+  received (): void {
+    if (this.#phase !== 'idle') {
+      this.#timeoutFactor = 1
+      this.start()
+      return
+    }
+    // Only a pong resets the factor, so a busy connection must not postpone its ping.
+    if (this.#timeoutFactor > 1) return
     const lateMs = Date.now() - this.#dueAt
-    if (this.#waits) this.#patience = 1
-    else if (
-      // Until a ping is answered, messages do not delay it: a busy connection would have none.
-      this.#patience > 1 ||
-      // This timer must still find that the computer slept.
-      lateMs > ASLEEP_MS ||
-      // A timer costs as much as a message.
-      lateMs < this.#ping.intervalMs * -0.9
-    ) return
+    // Leave the overdue timer, which will find that the computer slept.
+    if (lateMs > ASLEEP_MS) return
+    // Restarting a timer costs as much as handling a message, so skip it while the timer is new.
+    if (-lateMs > this.#options.intervalMs * 0.9) return
     this.start()
   }
 
-  /** Must be called for all data that is sent: a ping waits behind it. */
+  /** Must be called for each sent frame, because a ping is uploaded after it. */
   sent (bytes: number): void {
     const now = performance.now()
-    this.#carriedAt = Math.min(Math.max(this.#carriedAt, now), now + MAX_UPLOAD_MS) +
-      bytes / BYTES_PER_MS
+    const startsAt = Math.min(Math.max(this.#uploadedAt, now), now + MAX_UPLOAD_MS)
+    this.#uploadedAt = startsAt + bytes / SLOW_BYTES_PER_MS
   }
 
-  /**
-   * Checks the connection: ends it, pings, or waits. `woken`: the page became visible or the
-   * network is back.
-   */
-  check (woken?: boolean): void {
-    const { send, timeoutMs } = this.#ping
-    const lateMs = Date.now() - this.#dueAt
-    if (lateMs > ASLEEP_MS && (
-      this.#waits ||
-      lateMs + this.#dueAwakeAt - performance.now() > ASLEEP_MS ||
-      !(send || environment.document?.hidden)
-    )) this.#end('asleep')
-    else if (this.#waits && lateMs < LATE_MS) {
-      if (woken) return
-      if (this.#waits > 1) this.#wait(1, READING_MS)
-      else {
-        this.#patience *= 2
-        this.#end('no answer')
-      }
-    } else if (!send) this.start()
-    else {
-      this.#wait(2, timeoutMs * this.#patience + Math.max(0, this.#carriedAt - performance.now()))
-      send()
+  /** Checks the connection ahead of time, because the page is visible or online again. */
+  wake (): void {
+    if (this.#hasSlept()) this.#onDead('asleep')
+    else if (!this.#isPingInFlight()) this.#ping()
+  }
+
+  #handleTimer (): void {
+    if (this.#hasSlept()) {
+      this.#onDead('asleep')
+    } else if (!this.#isPingInFlight()) {
+      this.#ping()
+    } else if (this.#phase === 'awaiting-pong') {
+      this.#enter('grace', READ_GRACE_MS)
+    } else {
+      this.#timeoutFactor *= 2
+      this.#onDead('no answer')
     }
   }
 
-  #wait (waits: number, ms: number): void {
-    this.#waits = waits
-    this.#dueAt = Date.now() + ms
-    this.#dueAwakeAt = performance.now() + ms
+  /** Distinguishes a sleep, after which the server has dropped the connection, from throttling. */
+  #hasSlept (): boolean {
+    const lateMs = Date.now() - this.#dueAt
+    if (lateMs <= ASLEEP_MS) return false
+    // A ping has gone unanswered for all that time.
+    if (this.#phase !== 'idle') return true
+    const monotonicLateMs = performance.now() - this.#monotonicDueAt
+    const hasClockStopped = lateMs - monotonicLateMs > ASLEEP_MS
+    if (hasClockStopped) return true
+    // A ping will settle the question. Without pings, a hidden page explains the delay.
+    return !this.#options.sendPing && !environment.document?.hidden
+  }
+
+  /** False for a ping whose timer is so late that a missing pong would prove nothing. */
+  #isPingInFlight (): boolean {
+    return this.#phase !== 'idle' && Date.now() - this.#dueAt < LATE_MS
+  }
+
+  #ping (): void {
+    const { sendPing, timeoutMs } = this.#options
+    if (!sendPing) return this.start()
+    const uploadMs = Math.max(0, this.#uploadedAt - performance.now())
+    this.#enter('awaiting-pong', timeoutMs * this.#timeoutFactor + uploadMs)
+    sendPing()
+  }
+
+  #enter (phase: Phase, durationMs: number): void {
+    this.#phase = phase
+    this.#dueAt = Date.now() + durationMs
+    this.#monotonicDueAt = performance.now() + durationMs
     this.stop()
-    this.#timer = startTimer(() => this.check(), ms)
+    this.#timer = startTimer(() => this.#handleTimer(), durationMs)
   }
 }

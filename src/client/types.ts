@@ -1,188 +1,317 @@
 import type { Codec, CodecOption, MixedCodec } from '../wire/codec.ts'
 import type { ReplyError } from '../wire/reply.ts'
 import type { ClientError } from './client-error.ts'
-
-/** The messages of a route, named from the client's side. */
-export interface ClientSide {
-  readonly send: unknown
-  readonly receive: unknown
-}
-
-/** The messages of a route, named from the server's side, as in `ContractOf<typeof route>`. */
-export interface ServerSide {
-  readonly Receive: unknown
-  readonly Send: unknown
-}
-
-/** A contract, named from either side. A route receives the messages that its client sends. */
-export type ClientContract = ClientSide | ServerSide
-
-type Flipped<C> =
-  C extends ServerSide ? { readonly send: C['Receive'], readonly receive: C['Send'] }
-    : C extends ClientSide ? C : never
-
-/** The messages that the client of this contract may send. */
-export type Outgoing<C extends ClientContract> = Flipped<C>['send']
-/** The messages that the client of this contract receives. */
-export type Incoming<C extends ClientContract> = Flipped<C>['receive']
-
-/** The values of the field `F` in a union of messages. */
-export type FieldValue<M, F extends string> =
-  unknown extends M ? unknown : M extends { readonly [K in F]: infer V } ? V : never
-
-/** The messages whose field `F` has the value `V`. */
-export type MessageWith<M, F extends string, V> = unknown extends M
-  ? unknown
-  : M extends { readonly [K in F]: infer W }
-    ? V extends W
-      ? M
-      : never
-    : never
-
-/** The messages that have a field `R`. Only these can be answers. */
-export type Answer<M, R extends string> =
-  unknown extends M ? unknown : M extends unknown ? R extends keyof M ? M : never : never
-
-/** The messages that may have a field `R`. The field may be left out: `request` fills it in. */
-export type Request<M, R extends string> = unknown extends M
-  ? object
-  : M extends unknown ? R extends keyof M ? Omit<M, R> & Partial<Pick<M, R>> : never : never
-
-/** The replies of a contract, by the kind of request. The server reads only the field `ref`. */
-export type Replies<C, R = 'ref'> = R extends 'ref'
-  ? C extends { readonly Replies: infer P } | { readonly replies: infer P } ? P : {}
-  : {}
-
-/** The replies to the joins of a contract, by their kind. */
-export type Joins<C> = C extends { readonly Joins: infer P } | { readonly joins: infer P } ? P : {}
-
-/** The messages that `join` takes. */
-export type JoinRequest<C extends ClientContract, F extends string = 'event'> =
-  MessageWith<Outgoing<C>, F, keyof Joins<C>>
-
-export interface JoinOptions<Message, Result> {
-  /** The `position` of an earlier subscription, to go on from there. */
-  readonly since?: string | undefined
-  /** Called on each connection, before its messages. Without `recovered`, forget earlier ones. */
-  readonly onJoin?: (joined: { readonly recovered: boolean, readonly result: Result }) => void
-  /** Called with the broadcasts on the topics of this join. */
-  readonly onMessage?: (message: Message) => void
-  /** The subscription is over: it was refused or revoked, or the client is closed. */
-  readonly onError?: (error: ReplyError | ClientError) => void
-}
-
-export interface Subscription {
-  /** No callback is called afterwards. Idempotent. */
-  readonly leave: () => void
-  readonly position: string
-}
-
-/** The messages of these kinds. `V` is inferred from the one that is given. */
-export type RequestOf<M, F extends string, Kinds, V> = [Kinds] extends [never]
-  ? never
-  : MessageWith<M, F, Kinds> & { readonly [K in F]: V } & { readonly ref?: string | number }
+import type {
+  AnswerOf,
+  ClientContract,
+  ClientSide,
+  FieldValue,
+  Incoming,
+  MessageWith,
+  Outgoing,
+  Replies,
+  RequestOf,
+  RequestWithRef,
+  ResponseWithRef
+} from './contract.ts'
 
 /**
- * What `answer` may return: the `Answer` of the contract (`answer` in one that is written by hand),
- * or else what the client may send. The reference may be left out: `answer` fills it in.
+ * A WebSocket client that reconnects until it is closed or gives up. Its functions can be
+ * destructured, and `for await` iterates over the messages that it receives.
  */
-export type Reply<C extends ClientContract, R extends string> = WithoutRef<
-  C extends { readonly Answer: infer A } | { readonly answer: infer A }
-    ? unknown extends A ? Outgoing<C> : A
-    : Outgoing<C>, R>
+export interface Client<
+  C extends ClientContract,
+  F extends string = 'event',
+  R extends string = 'ref'
+> extends AsyncIterable<Incoming<C>> {
+  /**
+   * Calls the listener with each message whose `event` field has this value. Returns a function
+   * that removes the listener.
+   *
+   * @example
+   * const off = client.on('said', ({ text }) => console.log(text))
+   */
+  readonly on: <V extends FieldValue<Incoming<C>, F>>(
+    value: V, listener: (message: MessageWith<Incoming<C>, F, V>) => void
+  ) => () => void
+  /**
+   * Sends a message at most once, or queues it until there is a connection. Use `request` with
+   * `retry` for a message that must arrive. Throws when the codec cannot encode the message.
+   *
+   * @example
+   * client.send({ event: 'typing' })
+   */
+  readonly send: (message: Outgoing<C>) => SendResult
+  /**
+   * Sends a request. Without `retry` it is never sent twice.
+   *
+   * For a kind in the route's `replies`, it resolves with the result or rejects with a
+   * `ReplyError`. Any other message that repeats the request's `ref` resolves it too. It rejects
+   * with a `ClientError` when no response arrives, and with the reason of an aborted `signal`.
+   *
+   * @example
+   * const order = await client.request({ event: 'buy', item: 'tea' })
+   * await client.request({ event: 'say', text: 'hello' }, { retry: true })
+   */
+  readonly request: <V extends FieldValue<Outgoing<C>, F> = never>(
+    message: RequestWithRef<Outgoing<C>, R> | RequestOf<Outgoing<C>, F, keyof Replies<C, R>, V>,
+    options?: RequestOptions
+  ) => Promise<ResponseWithRef<Incoming<C>, R> | Replies<C, R>[V & keyof Replies<C, R>]>
+  /**
+   * Answers the server's questions (`ws.ask`) whose `event` field has this value, with what the
+   * callback returns. Nothing is sent when the callback fails, or when the connection has closed in
+   * the meantime. Of several callbacks, the newest answers. Returns a function that removes it.
+   *
+   * @example
+   * client.answer('confirm', ({ text }) => ({ allow: window.confirm(text) }))
+   */
+  readonly answer: <V extends FieldValue<Incoming<C>, F>>(
+    value: V,
+    answerer: (question: MessageWith<Incoming<C>, F, V>) => AnswerOf<C, R> | Promise<AnswerOf<C, R>>
+  ) => () => void
+  /**
+   * Closes the client permanently, after sending the queue if it is connected. `code` is 1000 (the
+   * default) or 3000 to 4999. Further calls do nothing.
+   */
+  readonly close: (code?: number, reason?: string) => void
+  /**
+   * Calls the listener with the state, immediately and after each change. Returns a function that
+   * removes it. It fits Svelte's store contract and, with `getSnapshot`, `useSyncExternalStore`.
+   *
+   * @example
+   * client.subscribe(({ status }) => { banner.hidden = status === 'open' })
+   */
+  readonly subscribe: (listener: (state: ClientState) => void) => () => void
+  /**
+   * Reconnects immediately when the client is waiting, and checks an open connection. In browsers
+   * the `online` and `visibilitychange` events do this automatically.
+   */
+  readonly wake: () => void
+  /** Returns the current state. It is the same object until the state changes. */
+  readonly getSnapshot: () => ClientState
+}
 
-type WithoutRef<M, R extends string> = unknown extends M
-  ? object
-  : M extends unknown ? Omit<M, R> & { readonly [K in R]?: unknown } : never
+/** The state of a client. */
+export type ClientState =
+  /**
+   * `attempt` starts at 1. It starts over after a connection that lasted 5 s, after the computer
+   * has slept, and when the browser comes online or the page becomes visible.
+   */
+  | { readonly status: 'connecting', readonly attempt: number }
+  | { readonly status: 'open' }
+  /** The next attempt starts at `until`, a Unix time in milliseconds. */
+  | { readonly status: 'waiting', readonly until: number } & ConnectionEnd
+  /** Final: this client does not reconnect. */
+  | { readonly status: 'closed' } & ConnectionEnd
 
-/** Why a connection or an attempt to connect ended. */
+/** Why a connection closed, or an attempt to connect failed. */
 export interface ConnectionEnd {
-  /** The close code; 1006 for an attempt that failed and for a connection that was lost. */
+  /** The close code. It is 1006 for a failed attempt and for a lost connection. */
   readonly code: number
+  /** The close reason. With 1006 it is empty, `failed`, `timeout`, `no answer` or `asleep`. */
   readonly reason: string
   /** What the `url` function or the WebSocket constructor threw. */
   readonly error?: unknown
 }
 
-/** The state of the client. The object stays the same until the state changes. */
-export type ClientState =
-  /**
-   * `attempt` starts at 1. It starts again after a connection that lasted 5 s, after a sleep of the
-   * computer, and when the browser is online or the page visible again.
-   */
-  | { readonly status: 'connecting', readonly attempt: number }
-  | { readonly status: 'open' }
-  /** The next attempt starts at `until`, in milliseconds since 1970. */
-  | { readonly status: 'waiting', readonly until: number } & ConnectionEnd
-  /** Final: this client does not connect again. */
-  | { readonly status: 'closed' } & ConnectionEnd
-
-/**
- * The result of `send`. `sent`: the socket has the message. Whether it arrives, only an answer can
- * tell: see `request`.
- */
-export type SendResult = 'sent' | 'queued' | 'refused'
-
-/** A connection that ended, or an attempt that failed, with data of the failures before it. */
+/** A disconnect or a failed attempt, as the `giveUp` function receives it. */
 export interface Failure extends ConnectionEnd {
-  /** Failures in a row, this one included. A connection that lasted 5 s ends the row. */
+  /** Consecutive failures, including this one. A connection that lasts 5 s resets the count. */
   readonly attempts: number
-  /** Time since the first failure of the row. */
+  /** The time since the first of these failures. */
   readonly elapsedMs: number
-  /** Tells whether this client has ever been open. */
+  /** True when this client has been connected before. */
   readonly opened: boolean
 }
 
+/**
+ * The result of `send`.
+ *
+ * - `sent`: written to the socket, which does not guarantee delivery.
+ * - `queued`: it waits for a connection, or for earlier messages.
+ * - `refused`: discarded, because the client is closed, or its queue or socket buffer is full.
+ */
+export type SendResult = 'sent' | 'queued' | 'refused'
+
+/** An absolute `ws:` or `wss:` URL, or any other URL that the WebSocket class accepts. */
+export type Url = string | URL
+
+/**
+ * Returns the URL for an attempt to connect. `signal` is aborted when the attempt or its connection
+ * ends. `position` holds the client's positions in kept topics, for `ws.follow`; it is empty until
+ * a message with a position has arrived.
+ */
+export type UrlFunction = (
+  attempt: { readonly signal: AbortSignal, readonly position?: string }
+) => Url | Promise<Url>
+
+/** The options for connecting and reconnecting. */
+export interface LinkOptions {
+  /** The WebSocket class. Default: the global one. Node 20 has none, so pass that of `ws`. */
+  readonly WebSocket?: WebSocketConstructor
+  /** The subprotocols to offer. Default: the keys of `codec` if it has several, or else none. */
+  readonly protocols?: string | string[]
+  /** The timeout of an attempt to connect, including the `url` function. Default: 10,000. */
+  readonly connectTimeoutMs?: number
+  /** The maximum delay before the first reconnect. It doubles with each failure. Default: 500. */
+  readonly firstWaitMs?: number
+  /** The maximum delay before any reconnect. Default: 30,000. */
+  readonly maxWaitMs?: number
+  /**
+   * Decides whether to reconnect. Default: always, except after 1000, 1008 and 4000 to 4999. The
+   * reasons `idle` and `rate limit` do allow it after 1000 and 1008.
+   */
+  readonly shouldReconnect?: (end: ConnectionEnd) => boolean
+  /**
+   * When to close the client instead of reconnecting. `{}` never gives up. Default: after 10
+   * attempts if the client has never connected, or else one hour after the first failure. Time
+   * without a network or asleep does not count.
+   */
+  readonly giveUp?: GiveUp | ((failure: Failure) => boolean)
+  /** Closes the client when it is aborted. */
+  readonly signal?: AbortSignal
+}
+
+/** The client gives up when it reaches either limit. */
+export interface GiveUp {
+  /** The number of consecutive failures. */
+  readonly attempts?: number
+  /** The time since the first of the consecutive failures. */
+  readonly afterMs?: number
+}
+
+/** The options of `connect`. Times are in milliseconds. */
+export interface ClientOptions<C extends ClientContract, F extends string, R extends string>
+  extends LinkOptions {
+  /** The field by which `on` and `answer` select messages. Default: `event`. */
+  readonly field?: F
+  /**
+   * The field that correlates a request with its response. Default: `ref`, which routes with
+   * `replies` require.
+   */
+  readonly ref?: R
+  /** The codec of the route, or codecs by subprotocol. Default: JSON in text frames. */
+  readonly codec?: CodecOption<Codec | MixedCodec>
+  /**
+   * The field that holds the position in messages of kept topics. It must match the topic's
+   * `keep.field`. Default: `position`.
+   */
+  readonly position?: string
+  /**
+   * Detects dead connections. `true`, or options without a `message`, sends pings that routes of
+   * this library answer automatically: after 10 s of silence, with a timeout of 5 s. Default: off.
+   */
+  readonly ping?: (boolean | object) & Partial<PingOptions<Outgoing<C>>>
+  /** Messages are refused while the socket buffers more bytes than this. Default: 16,000,000. */
+  readonly maxBufferedBytes?: number
+  /** The limits and the pace of the queue in which messages wait for a connection. */
+  readonly queue?: QueueOptions | PlainQueueOptions
+  /** The limits of the buffer of each `for await` loop. The loop throws when they are exceeded. */
+  readonly iteration?: Pick<QueueOptions, 'maxMessages' | 'maxBytes'>
+  /**
+   * Called on each connection. Messages that it sends synchronously go before joins and queued
+   * messages. It is not awaited, so fetch a token in the `url` function instead.
+   */
+  readonly onOpen?: () => void
+  /** Called with each message other than a reply, before the listeners of `on`. */
+  readonly onMessage?: (message: Incoming<C>) => void
+  /**
+   * Called with what your callbacks throw, with a `ClientError` for a frame that cannot be decoded,
+   * and with the `ReplyError` of a join that will be retried. Without it, an error of a callback is
+   * an unhandled rejection, and the other two are ignored.
+   */
+  readonly onError?: (error: unknown) => void
+  /** Called with each queued message that will never be sent. A request rejects instead. */
+  readonly onDrop?: (message: Outgoing<C>) => void
+}
+
+/** The options as the implementation sees them, with messages of unknown type. */
+export type UntypedOptions = ClientOptions<ClientSide, string, string>
+
+/** The limits and the pace of the send queue. */
 export interface QueueOptions {
-  /** Default: 1 024. */
+  /** The maximum number of messages. Default: 1,024. */
   readonly maxMessages?: number
-  /** The bytes of the messages: text as UTF-8. Default: 1 000 000. */
+  /** The maximum total size of the encoded messages, with text as UTF-8. Default: 1,000,000. */
   readonly maxBytes?: number
   /**
-   * What happens to a message when the queue is full. Default: `refuse`. `drop-oldest` and
-   * `drop-newest` make room: they remove queued messages from that end.
+   * What happens when the queue is full. `refuse`, the default, rejects the new message.
+   * `drop-oldest` and `drop-newest` evict queued messages from that end to make room.
    */
   readonly policy?: 'drop-oldest' | 'drop-newest' | 'refuse'
+  // Compatibility (0.2.0): an index signature that matches the one name. With an ordinary property,
+  // a `Required<QueueOptions>` that has only the three options above would no longer compile.
   /**
-   * `messagesPerSecond`: how fast queued messages leave when the client is open again. Default: 50,
-   * which is less than servers allow. `Infinity`: all at once.
-   *
-   * No property of its own, so that a `Required<QueueOptions>` of 0.2.0 need not have it.
+   * `messagesPerSecond`: the rate at which the queue is sent after a reconnect. Keep it below the
+   * route's `rateLimit`. `Infinity` sends everything immediately. Default: 50.
    */
   readonly [rate: `messagesPerSecond${Uppercase<string>}`]: number | undefined
 }
 
+// Compatibility (0.3.0): a value whose type is an interface is not assignable to the index
+// signature of `QueueOptions`. This must be a type alias, which in turn is assignable to it.
+type PlainQueueOptions = Pick<QueueOptions, 'maxMessages' | 'maxBytes' | 'policy'> & {
+  /**
+   * The rate at which the queue is sent after a reconnect. Keep it below the route's `rateLimit`.
+   * `Infinity` sends everything immediately. Default: 50.
+   */
+  readonly messagesPerSecond?: number | undefined
+}
+
+/** Pings made of application messages, for servers that do not answer the built-in ping. */
+export interface PingOptions<M> {
+  /** Returns the message to send. The server must respond to it with any message. */
+  readonly message: () => M
+  /** The silence after which a ping is sent. Default: 30,000, or 10,000 without `message`. */
+  readonly intervalMs?: number
+  /** The time to wait for any message after a ping. Default: 10,000, or 5,000 without `message`. */
+  readonly timeoutMs?: number
+}
+
+/** The options of `client.request`. */
 export interface RequestOptions {
   /**
-   * The time from the call to the answer, including the wait for a connection. Default: 10 000.
-   * With `retry` the time from the first sending to the answer, 60 000. `Infinity`, like all longer
-   * times here, counts as 23 days.
+   * The time to wait for the response, from the call. Default: 10,000. With `retry` it starts when
+   * the request is first sent, and the default is 60,000. The maximum is 23 days.
    */
   readonly timeoutMs?: number
   /**
-   * Sends the message again on each new connection, with the same reference, until it is answered.
-   * The server must recognize a message that it has seen: see `id` of `broadcast`.
+   * Resends the request with the same ref after each reconnect, until it is answered (at-least-once
+   * delivery). The handler must be idempotent: see the `id` option of `ws.append`. Default: false.
    */
   readonly retry?: boolean | undefined
+  /** Rejects the request when it is aborted. The server is not notified. */
   readonly signal?: AbortSignal
 }
 
-/**
- * Pings with messages of the application, because browsers do not expose ping frames. The server
- * must answer them.
- */
-export interface PingOptions<M> {
-  readonly message: () => M
-  /** The time without a message before a ping. Default: 30 000. */
-  readonly intervalMs?: number
-  /** The time to wait for any message after a ping. Default: 10 000. */
-  readonly timeoutMs?: number
+/** The options of `join`. */
+export interface JoinOptions<Message, Result> {
+  /** The `position` of an earlier subscription. The messages after it are replayed. */
+  readonly since?: string | undefined
+  /**
+   * Called each time the join succeeds, so again after a reconnect, and before its messages.
+   * `result` is the server's reply. When `recovered` is false, discard the messages that you have:
+   * those that follow do not continue them.
+   */
+  readonly onJoin?: (joined: { readonly recovered: boolean, readonly result: Result }) => void
+  /** Called with each broadcast on the topics that the server subscribed this join to. */
+  readonly onMessage?: (message: Message) => void
+  /**
+   * Called once when the subscription has ended: the server rejected or revoked it, or the client
+   * was closed. Without it, a rejection or a revocation goes to the client's `onError`.
+   */
+  readonly onError?: (error: ReplyError | ClientError) => void
 }
 
-/**
- * The part of a WebSocket that the client uses. The WebSocket of browsers, of Node 22 and of ws
- * fits.
- */
+/** The return value of `join`. */
+export interface Subscription {
+  /** Leaves the room. No callback is called afterwards. Further calls do nothing. */
+  readonly leave: () => void
+  /** The position of the last delivered message, for `since`. Empty without a kept topic. */
+  readonly position: string
+}
+
+/** The part of a WebSocket that the client uses. Those of browsers, Node 22 and ws all fit. */
 export interface WebSocketLike {
   readonly readyState: number
   readonly bufferedAmount: number
@@ -190,151 +319,8 @@ export interface WebSocketLike {
   close (code?: number, reason?: string): void
 }
 
+/** The type of the `WebSocket` option. */
 export type WebSocketConstructor = new (
   url: string | URL,
   protocols?: string | string[]
 ) => WebSocketLike
-
-/** An absolute `ws:` or `wss:` URL, or any URL that the WebSocket class accepts. */
-export type Url = string | URL
-
-/**
- * Called for each attempt. `signal` is aborted when the attempt ends. `position`: where the client
- * stands in its kept topics, for `ws.follow`; empty before the first message with a position.
- */
-export type UrlFunction = (
-  attempt: { readonly signal: AbortSignal, readonly position?: string }
-) => Url | Promise<Url>
-
-/** The options of the connection, without those of messages. */
-export interface LinkOptions {
-  /** Default: the global WebSocket. Node 20 has none: pass that of `ws`. */
-  readonly WebSocket?: WebSocketConstructor
-  readonly protocols?: string | string[]
-  /** The time limit of an attempt, including the `url` function. Default: 10 000. */
-  readonly connectTimeoutMs?: number
-  /**
-   * The upper bound of the wait before the second attempt. It doubles with each failure. Default:
-   * 500.
-   */
-  readonly firstWaitMs?: number
-  /** The upper bound of all waits. Default: 30 000. */
-  readonly maxWaitMs?: number
-  /**
-   * Tells whether to connect again. Default: not after 1000, 1008 and 4000 to 4999, except with the
-   * reasons `idle` and `rate limit`.
-   */
-  readonly shouldReconnect?: (end: ConnectionEnd) => boolean
-  /**
-   * When to close instead of waiting for another attempt: after `attempts` failures in a row,
-   * `afterMs` after the first of them, or when the function returns true. Default: after 10
-   * attempts when the client was never open, else one hour after the first failure. Time without a
-   * network or asleep does not count.
-   */
-  readonly giveUp?: GiveUp | ((failure: Failure) => boolean)
-  /** Closes the client when it is aborted. */
-  readonly signal?: AbortSignal
-}
-
-export interface GiveUp {
-  readonly attempts?: number
-  readonly afterMs?: number
-}
-
-export interface ClientOptions<C extends ClientContract, F extends string, R extends string>
-  extends LinkOptions {
-  /** The field that `on` selects messages by. Default: `event`. */
-  readonly field?: F
-  /** The field that a request and its answer share. Default: `ref`. */
-  readonly ref?: R
-  /**
-   * The codec of the route, or one for each subprotocol: `protocols` then need not name them.
-   * Default: JSON over text frames.
-   */
-  readonly codec?: CodecOption<Codec | MixedCodec>
-  /**
-   * The field with the position of a message of a kept topic. Default: `position`. The same as
-   * `keep.field` of the topic.
-   */
-  readonly position?: string
-  /**
-   * Finds connections that are dead. `true`, or options without a `message`: pings that routes of
-   * this library answer by themselves, every 10 s, with 5 s for the answer.
-   */
-  readonly ping?: (boolean | object) & Partial<PingOptions<Outgoing<C>>>
-  /** `send` refuses while the socket has more unsent bytes than this. Default: 16 000 000. */
-  readonly maxBufferedBytes?: number
-  /** Bounds of the queue of messages that wait for a connection. */
-  readonly queue?: QueueOptions
-  /**
-   * Bounds of the messages that wait in one async iteration. One more ends the iteration with an
-   * error.
-   */
-  readonly iteration?: Pick<QueueOptions, 'maxMessages' | 'maxBytes'>
-  /** Called on each connection. Messages that it sends are sent before the queue. */
-  readonly onOpen?: () => void
-  /** Called with each message, before the listeners of `on`. */
-  readonly onMessage?: (message: Incoming<C>) => void
-  /**
-   * Called with the errors of listeners, and with a `ClientError` for a frame that cannot be
-   * decoded. Default: the error of a listener is an unhandled rejection, and a frame that cannot be
-   * decoded is ignored.
-   */
-  readonly onError?: (error: unknown) => void
-  /** Called with each queued message that will never be sent. A request rejects instead. */
-  readonly onDrop?: (message: Outgoing<C>) => void
-}
-
-/** A connection that reconnects until it is closed or gives up. */
-export interface Client<
-  C extends ClientContract,
-  F extends string = 'event',
-  R extends string = 'ref'
-> extends AsyncIterable<Incoming<C>> {
-  /**
-   * Calls the listener with each message whose field has this value. Returns a function that
-   * removes it.
-   */
-  readonly on: <V extends FieldValue<Incoming<C>, F>>(
-    value: V, listener: (message: MessageWith<Incoming<C>, F, V>) => void
-  ) => () => void
-  /** Sends a message, or queues it. Throws what the codec throws. */
-  readonly send: (message: Outgoing<C>) => SendResult
-  /**
-   * Sends a message and resolves with the message that has the same reference. Without `retry` it
-   * is never sent twice. Rejects with a `ClientError`, or with the reason of `signal`.
-   *
-   * For a kind in `replies` it resolves with the reply, or rejects with a `ReplyError`. A message
-   * that repeats the reference would come first, so such messages stay in the type.
-   */
-  readonly request: <V extends FieldValue<Outgoing<C>, F> = never>(
-    message: Request<Outgoing<C>, R> | RequestOf<Outgoing<C>, F, keyof Replies<C, R>, V>,
-    options?: RequestOptions
-  ) => Promise<Answer<Incoming<C>, R> | Replies<C, R>[V & keyof Replies<C, R>]>
-  /**
-   * Answers the questions of the server (`ws.ask`) whose field has this value: sends what the
-   * function returns, with the reference of the question. Sends nothing when the function fails or
-   * the connection has ended meanwhile. Of several functions the newest answers. Returns a function
-   * that removes it.
-   */
-  readonly answer: <V extends FieldValue<Incoming<C>, F>>(
-    value: V,
-    answerer: (question: MessageWith<Incoming<C>, F, V>) => Reply<C, R> | Promise<Reply<C, R>>
-  ) => () => void
-  /**
-   * Closes the client: it does not connect again. `code`: 1000 or 3000 to 4999; default 1000.
-   * Idempotent.
-   */
-  readonly close: (code?: number, reason?: string) => void
-  /**
-   * Calls the listener with the state, at once and at each change. Returns a function that removes
-   * it. Fits Svelte's store contract and, with `getSnapshot`, React's `useSyncExternalStore`.
-   */
-  readonly subscribe: (listener: (state: ClientState) => void) => () => void
-  /**
-   * Tries at once when the client waits, and pings an open connection. For environments without the
-   * events `online` and `visibilitychange`, which do the same.
-   */
-  readonly wake: () => void
-  readonly getSnapshot: () => ClientState
-}

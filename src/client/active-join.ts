@@ -1,0 +1,164 @@
+import type { WireJoin } from '../wire/join.ts'
+import { ReplyError } from '../wire/reply.ts'
+import { backoffMs } from './backoff.ts'
+import { ClientError } from './client-error.ts'
+import { startTimer, type Timer } from './environment.ts'
+import { isKeptTopic, type ClientInternals, type Fields, type JoinHooks } from './internals.ts'
+import type { OutgoingMessage } from './outgoing-message.ts'
+import { createRef } from './ref.ts'
+import type { JoinOptions } from './types.ts'
+
+/**
+ * One call of `join`, across all connections.
+ *
+ *     queued ──sent──▶ in flight ──reply──▶ joined
+ *       ▲                  │ 5xx or 429
+ *       └──── backoff ◀────┘
+ *
+ * A disconnect leads from each of these back to `queued`. The join ends with `leave`, any other
+ * error reply, a revocation, or when the client is closed.
+ */
+export class ActiveJoin implements JoinHooks {
+  /** The position of the last delivered message, which the next request sends as `since`. */
+  position: string
+  readonly #client: ClientInternals
+  readonly #request: object
+  readonly #options: JoinOptions<unknown, unknown>
+  /** The request of the latest attempt. */
+  #attempt!: OutgoingMessage
+  /** The ref by which the server knows this join. Set while it is in flight or joined. */
+  #ref: string | undefined
+  /** The `$topic` values of its broadcasts. Set while it is joined. */
+  #topics: readonly string[] | undefined
+  /** True when the request was sent and has no reply yet, also across a disconnect. */
+  #isUnanswered = false
+  #failures = 0
+  #timer: Timer | undefined
+
+  constructor (client: ClientInternals, request: object, options: JoinOptions<unknown, unknown>) {
+    this.position = options.since ?? ''
+    this.#client = client
+    this.#options = options
+    this.#enqueue(request)
+    this.#request = deepCopy({ ...request })
+    client.joins.add(this)
+    // Deferred, so that the caller has its subscription before `onError` is called.
+    if (this.#isClientClosed()) this.#timer = startTimer(() => this.disconnected(), 0)
+  }
+
+  leave (): void {
+    const { codecs, queue } = this.#client
+    if (this.#ref) queue.sendControl({ encodings: codecs.encode({ $leave: this.#ref }), size: 0 })
+    this.#end()
+  }
+
+  receive (message: Fields & WireJoin): void {
+    const { $topic, $reply, $ended } = message
+    if (this.#ref && this.#ref === ($ended ?? $reply)) this.#handleReply(message)
+    else if ($topic && this.#topics?.includes($topic)) this.#deliver(message)
+  }
+
+  disconnected (): void {
+    if (!this.#client.joins.has(this)) return
+    if (this.#isClientClosed()) {
+      this.#end()
+      // Without `onError` this is not reported: closing the client is a usual way to end a join.
+      this.#client.safeCall(() => this.#options.onError?.(new ClientError('closed', false)))
+    } else {
+      this.#reset()
+      this.#retry()
+    }
+  }
+
+  /** Starts an attempt. Each has a new ref, so that a reply cannot be taken for a later one. */
+  #enqueue (request: object): void {
+    const ref = createRef()
+    this.#attempt = {
+      encodings: this.#client.codecs.encode({ ...request, ref, since: this.position }),
+      size: 0,
+      expectsResponse: true,
+      isResend: this.#isUnanswered,
+      beforeSend: () => {
+        this.#ref = ref
+        this.#isUnanswered = true
+        return true
+      },
+      fail: (code, options) => this.#fail(new ClientError(code, true, options))
+    }
+    if (!this.#isClientClosed()) this.#client.queue.sendControl(this.#attempt)
+  }
+
+  #retry (): void {
+    this.#client.safeCall(() => this.#enqueue(this.#request))
+  }
+
+  /** Handles the reply to the request, or a revocation, which always has an `error`. */
+  #handleReply (reply: WireJoin): void {
+    const { error, topics, position = '', recovered = false, result } = reply
+    this.#client.queue.settle(this.#attempt, true)
+    this.#isUnanswered = false
+    if (error) return this.#handleError(new ReplyError(error))
+
+    this.#topics = topics
+    this.#failures = 0
+    this.position = position
+    this.#client.safeCall(() => this.#options.onJoin?.({ recovered, result }))
+  }
+
+  #handleError (error: ReplyError): void {
+    const isTemporary = error.statusCode >= 500 || error.statusCode === 429
+    if (!isTemporary) return this.#fail(error)
+
+    const { options, safeCall } = this.#client
+    this.#reset()
+    this.#failures++
+    this.#timer = startTimer(() => this.#retry(), backoffMs(this.#failures, options))
+    safeCall(() => options.onError?.(error))
+  }
+
+  #deliver (message: Fields): void {
+    const { options, safeCall } = this.#client
+    if (isKeptTopic(message['$topic'])) {
+      // Resuming from before a message without a position could repeat it, so start over instead.
+      this.position = message[options.position ?? 'position'] as string | undefined ?? ''
+    }
+    safeCall(() => this.#options.onMessage?.(message))
+  }
+
+  /** Ends the join with an error. Without `onError` it is reported like an error of a listener. */
+  #fail (error: ReplyError | ClientError): void {
+    this.#end()
+    this.#client.safeCall(() => {
+      if (!this.#options.onError) throw error
+      return this.#options.onError(error)
+    })
+  }
+
+  #end (): void {
+    this.#reset()
+    this.#client.joins.delete(this)
+  }
+
+  /** Abandons the current attempt, whatever its phase. */
+  #reset (): void {
+    clearTimeout(this.#timer)
+    this.#client.queue.settle(this.#attempt, false)
+    this.#ref = undefined
+    this.#topics = undefined
+  }
+
+  #isClientClosed (): boolean {
+    return this.#client.connection.state.status === 'closed'
+  }
+}
+
+/**
+ * Copies the arrays, plain objects and bytes of a request. It is encoded again for each attempt,
+ * and the caller may have reused them by then. `structuredClone` is missing in React Native, and
+ * throws for the proxies of Vue.
+ */
+function deepCopy<T> (value: T): T {
+  if (Array.isArray(value) || value instanceof Uint8Array) return value.map(deepCopy) as T
+  if (value?.constructor !== Object) return value
+  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, deepCopy(item)])) as T
+}

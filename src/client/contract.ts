@@ -1,0 +1,81 @@
+// Derives the types of a client's messages from the contract of a route.
+
+/** A handwritten contract, named from the client's side. It may add `replies`, `joins`, `answer`. */
+export interface ClientSide {
+  readonly send: unknown
+  readonly receive: unknown
+}
+
+/** A contract named from the server's side, as `ContractOf<typeof route>` returns it. */
+export interface ServerSide {
+  readonly Receive: unknown
+  readonly Send: unknown
+}
+
+/** The message types of a route: `ContractOf<typeof route>`, or a handwritten `{ send, receive }`. */
+export type ClientContract = ClientSide | ServerSide
+
+type AsClientSide<C> =
+  C extends ServerSide ? { readonly send: C['Receive'], readonly receive: C['Send'] }
+    : C extends ClientSide ? C : never
+
+/** The messages that a client of this contract may send. */
+export type Outgoing<C extends ClientContract> = AsClientSide<C>['send']
+/** The messages that a client of this contract receives. */
+export type Incoming<C extends ClientContract> = AsClientSide<C>['receive']
+
+/** The values of the field `F` in a union of messages. */
+export type FieldValue<M, F extends string> =
+  unknown extends M ? unknown : M extends { readonly [K in F]: infer V } ? V : never
+
+/** The messages whose field `F` has the value `V`. */
+export type MessageWith<M, F extends string, V> = unknown extends M
+  ? unknown
+  : M extends { readonly [K in F]: infer W }
+    ? V extends W
+      ? M
+      : never
+    : never
+
+/** The messages that have the ref field `R`, which is optional here: `request` fills it in. */
+export type RequestWithRef<M, R extends string> = unknown extends M
+  ? object
+  : M extends unknown ? R extends keyof M ? Omit<M, R> & Partial<Pick<M, R>> : never : never
+
+/** The messages that have the ref field `R`, and so can resolve a request. */
+export type ResponseWithRef<M, R extends string> =
+  unknown extends M ? unknown : M extends unknown ? R extends keyof M ? M : never : never
+
+/** The result types by kind of request. Empty unless `R` is `ref`, the field that servers read. */
+export type Replies<C, R = 'ref'> = R extends 'ref'
+  ? C extends { readonly Replies: infer P } | { readonly replies: infer P } ? P : {}
+  : {}
+
+/** The messages of the kinds in `replies`. `V` is inferred as the kind of the given message. */
+export type RequestOf<M, F extends string, Kinds, V> = [Kinds] extends [never]
+  ? never
+  : MessageWith<M, F, Kinds> & { readonly [K in F]: V } & { readonly ref?: string | number }
+
+/** The result types by kind of join. */
+export type Joins<C> = C extends { readonly Joins: infer P } | { readonly joins: infer P } ? P : {}
+
+/** The requests that `join` accepts: the messages whose kind is in the route's `joins`. */
+export type JoinRequest<C extends ClientContract, F extends string = 'event'> =
+  MessageWith<Outgoing<C>, F, keyof Joins<C>>
+
+/** The `result` that `onJoin` receives for the join request `M`. */
+export type JoinResult<C extends ClientContract, F extends string, M> =
+  Joins<C>[M[F & keyof M] & keyof Joins<C>]
+
+/**
+ * What the callback of `answer` returns: the contract's `Answer` (`answer` if it is handwritten),
+ * or else any message that the client may send. The ref is optional: `answer` fills it in.
+ */
+export type AnswerOf<C extends ClientContract, R extends string> = WithOptionalRef<
+  C extends { readonly Answer: infer A } | { readonly answer: infer A }
+    ? unknown extends A ? Outgoing<C> : A
+    : Outgoing<C>, R>
+
+type WithOptionalRef<M, R extends string> = unknown extends M
+  ? object
+  : M extends unknown ? Omit<M, R> & { readonly [K in R]?: unknown } : never

@@ -1,0 +1,152 @@
+import { ReplyError, type WireReply } from '../wire/reply.ts'
+import { ClientError, type ClientErrorCode, type ClientErrorOptions } from './client-error.ts'
+import { isRateLimit, suggestsBadMessage } from './close-causes.ts'
+import type { Encodings } from './codecs.ts'
+import { DEFAULT_RETRY_TIMEOUT_MS, DEFAULT_TIMEOUT_MS } from './defaults.ts'
+import type { OutgoingMessage } from './outgoing-message.ts'
+import { RequestTimeout } from './request-timeout.ts'
+import type { SendQueue } from './send-queue.ts'
+import type { ConnectionEnd, RequestOptions } from './types.ts'
+
+/** The requests of a client that have not settled yet. */
+export class Requests {
+  readonly #queue: SendQueue
+  /** By ref, oldest first. */
+  readonly #pending = new Map<string, PendingRequest>()
+
+  constructor (queue: SendQueue) {
+    this.#queue = queue
+  }
+
+  /** Sends a request, and returns the promise of its response. */
+  send (ref: string, encodings: Encodings, options: RequestOptions): Promise<unknown> {
+    if (this.#pending.has(ref)) {
+      const explanation = 'another request has the same ref; omit the ref'
+      throw new ClientError('refused', false, { explanation })
+    }
+    if (options.signal?.aborted) throw abortReason(options.signal)
+
+    const request = new PendingRequest(encodings, options, (isAnswered) => {
+      this.#pending.delete(ref)
+      this.#queue.settle(request, isAnswered)
+    })
+    this.#pending.set(ref, request)
+    this.#queue.send(request)
+    return request.response
+  }
+
+  /**
+   * Settles the request that a `$reply` message names. Returns false when it names no pending
+   * request. It is then an ordinary message: routes without `replies` may use the field freely.
+   */
+  receiveReply ({ $reply, result, error }: Partial<WireReply>): boolean {
+    if (typeof $reply !== 'string' && typeof $reply !== 'number') return false
+    const request = this.#pending.get(String($reply))
+    if (error) request?.reject(new ReplyError(error), true)
+    else request?.resolve(result)
+    return request !== undefined
+  }
+
+  /** Resolves a request with a message that repeats its ref. Returns false if none has the ref. */
+  receiveResponse (ref: string, message: unknown): boolean {
+    const request = this.#pending.get(ref)
+    request?.resolve(message)
+    return request !== undefined
+  }
+
+  /** Queues the unanswered requests with `retry` again, in their order, and fails the others. */
+  disconnected (end: ConnectionEnd): void {
+    const retried: PendingRequest[] = []
+    for (const request of this.#pending.values()) {
+      if (!request.wasSent) continue
+      if (request.retry) retried.push(request)
+      else request.fail('lost')
+    }
+
+    // After these closes each request waits for those before it, which is not its own fault. The
+    // clock of the oldest keeps running, so that one that crashes the server every time expires.
+    const mustTakeTurns = suggestsBadMessage(end) || isRateLimit(end)
+    const [oldest] = retried
+    for (const request of retried.reverse()) {
+      request.isResend = true
+      if (!mustTakeTurns) request.timeout?.resume()
+      else if (request !== oldest) request.timeout?.pause()
+      this.#queue.requeue(request)
+    }
+  }
+}
+
+/** One request, from the call of `request` until its promise settles. */
+class PendingRequest implements OutgoingMessage {
+  readonly encodings: Encodings
+  readonly expectsResponse = true
+  readonly retry: boolean
+  readonly response: Promise<unknown>
+  size = 0
+  wasSent = false
+  isResend = false
+  /** Starts with the call, or for a request with `retry` when it is first sent. */
+  timeout: RequestTimeout | undefined
+  readonly #timeoutMs: number
+  readonly #signal: AbortSignal | undefined
+  readonly #onSettled: (isAnswered: boolean) => void
+  #resolve!: (response: unknown) => void
+  #reject!: (error: unknown) => void
+
+  constructor (
+    encodings: Encodings, options: RequestOptions, onSettled: (isAnswered: boolean) => void
+  ) {
+    const { retry = false, timeoutMs, signal } = options
+    this.encodings = encodings
+    this.retry = retry
+    this.#timeoutMs = timeoutMs ?? (retry ? DEFAULT_RETRY_TIMEOUT_MS : DEFAULT_TIMEOUT_MS)
+    this.#signal = signal
+    this.#onSettled = onSettled
+    this.response = new Promise((resolve, reject) => {
+      this.#resolve = resolve
+      this.#reject = reject
+    })
+    signal?.addEventListener('abort', this.#abort)
+    if (!retry) this.timeout = this.#startTimeout()
+  }
+
+  beforeSend (): boolean {
+    this.timeout ??= this.#startTimeout()
+    if (this.timeout.isTooLateToSend) return false
+    this.timeout.resume()
+    this.wasSent = true
+    return true
+  }
+
+  resolve (response: unknown): void {
+    this.#cleanUp(true)
+    this.#resolve(response)
+  }
+
+  /** `isAnswered` is true when the error is the server's reply. */
+  reject (error: unknown, isAnswered = false): void {
+    this.#cleanUp(isAnswered)
+    this.#reject(error)
+  }
+
+  fail (code: ClientErrorCode, options?: ClientErrorOptions): void {
+    this.reject(new ClientError(code, this.wasSent, options))
+  }
+
+  readonly #abort = (): void => this.reject(abortReason(this.#signal))
+
+  #startTimeout (): RequestTimeout {
+    return new RequestTimeout(this.#timeoutMs, () => this.fail('timeout'))
+  }
+
+  #cleanUp (isAnswered: boolean): void {
+    this.timeout?.stop()
+    this.#signal?.removeEventListener('abort', this.#abort)
+    this.#onSettled(isAnswered)
+  }
+}
+
+/** The signals of React Native have no `reason`. */
+function abortReason (signal: AbortSignal | undefined): unknown {
+  return signal?.reason ?? Object.assign(new Error('aborted'), { name: 'AbortError' })
+}

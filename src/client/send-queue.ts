@@ -1,0 +1,191 @@
+import { BoundedQueue } from './bounded-queue.ts'
+import { CLIENT_IS_CLOSED } from './client-error.ts'
+import { explainRejection, isRateLimit } from './close-causes.ts'
+import { byteLength, type Codecs } from './codecs.ts'
+import { DEFAULT_MAX_BUFFERED_BYTES } from './defaults.ts'
+import { startTimer, type Timer } from './environment.ts'
+import { Isolation } from './isolation.ts'
+import type { OutgoingMessage } from './outgoing-message.ts'
+import { Pacer } from './pacer.ts'
+import type { Reconnector } from './reconnector.ts'
+import type { ConnectionEnd, SendResult, UntypedOptions } from './types.ts'
+
+/**
+ * Writes messages to the socket, and queues those that cannot be written yet.
+ *
+ * On each connection the order is: the messages that `onOpen` sends, control messages (joins and
+ * leaves), requests that are retried, and the other queued messages. Only a backlog is paced:
+ * while nothing is queued, a message is written immediately.
+ */
+export class SendQueue {
+  readonly #connection: Reconnector
+  readonly #codecs: Codecs
+  readonly #options: UntypedOptions
+  readonly #messages: BoundedQueue<OutgoingMessage>
+  /** Joins and leaves, in order. They are exempt from the limits: evicting one would lose it. */
+  readonly #control = new Set<OutgoingMessage>()
+  readonly #pacer: Pacer
+  readonly #isolation = new Isolation(() => this.flush())
+  /** False until `onOpen` has returned, so that its messages overtake the backlog. */
+  #isStarted = false
+  #flushTimer: Timer | undefined
+
+  constructor (connection: Reconnector, codecs: Codecs, options: UntypedOptions) {
+    this.#connection = connection
+    this.#codecs = codecs
+    this.#options = options
+    this.#messages = new BoundedQueue(options.queue)
+    this.#pacer = new Pacer(options.queue?.messagesPerSecond)
+  }
+
+  /** Writes a message, or queues it behind those that are waiting. */
+  send (message: OutgoingMessage): SendResult {
+    const { maxBufferedBytes = DEFAULT_MAX_BUFFERED_BYTES } = this.#options
+    const socket = this.#connection.openSocket
+    if (this.#connection.state.status === 'closed') return refuse(message, CLIENT_IS_CLOSED)
+    if (!socket) return this.#enqueue(message)
+    if (socket.bufferedAmount > maxBufferedBytes) {
+      return refuse(message, 'the socket buffer is full; raise maxBufferedBytes')
+    }
+
+    // Each new message lets one queued message of its size leave early. Otherwise an application
+    // that sends faster than the pace would never get rid of its backlog.
+    if (this.#hasBacklog()) this.flush(this.#pacer.costOf(measure(message), false))
+    if (this.#hasBacklog() || !this.#isolation.allows(message)) return this.#enqueue(message)
+    this.write(message)
+    return 'sent'
+  }
+
+  /** Queues a join or a leave. It is discarded when the connection closes. */
+  sendControl (message: OutgoingMessage): void {
+    measure(message)
+    this.#control.add(message)
+    // Deferred, so that a join that is left immediately, as in React's StrictMode, is never sent.
+    this.#flushSoon()
+  }
+
+  /** Writes a message ahead of the queue. Does nothing without an open socket. */
+  write (message: OutgoingMessage): void {
+    if (!this.#connection.openSocket || message.beforeSend?.() === false) return
+    this.#isolation.sent(message)
+    this.#connection.send(this.#codecs.select(message.encodings))
+  }
+
+  /** Puts an unanswered request at the front of the queue, regardless of the limits. */
+  requeue (request: OutgoingMessage): void {
+    measure(request)
+    this.#messages.prepend(request)
+  }
+
+  /** Forgets a request or a join, whether it is queued or in flight. */
+  settle (message: OutgoingMessage, isAnswered: boolean): void {
+    this.#remove(message)
+    this.#isolation.settled(message, isAnswered)
+    // Other messages may have been waiting for this one.
+    this.#flushSoon()
+  }
+
+  /**
+   * Writes the queued messages that are due, and schedules the rest. The first message is written
+   * even if it is not due, provided that it costs no more than `creditMs`.
+   */
+  flush (creditMs = 0): void {
+    clearTimeout(this.#flushTimer)
+    while (this.#isStarted && this.#connection.openSocket) {
+      const message = this.#next()
+      if (!message) {
+        if (this.#isolation.isIdle) this.#pacer.recover()
+        return
+      }
+      if (!this.#isolation.allows(message)) return
+
+      const costMs = this.#pacer.costOf(message.size, this.#control.has(message))
+      const delayMs = this.#pacer.delayFor(costMs)
+      if (delayMs > 0 && costMs > creditMs) {
+        this.#flushTimer = startTimer(() => this.flush(), delayMs)
+        return
+      }
+      creditMs = 0
+      this.#pacer.charge(costMs)
+      this.#remove(message)
+      this.write(message)
+    }
+  }
+
+  /** Writes all queued messages immediately, because the close frame follows. */
+  flushBeforeClose (): void {
+    if (this.#connection.openSocket) this.#drain((message) => this.write(message))
+  }
+
+  /** Starts to send the backlog on a new connection. */
+  connected (): void {
+    this.#isStarted = true
+    this.#pacer.refill()
+    this.#isolation.connected()
+    this.flush()
+  }
+
+  /** Stops sending, and fails the message that the server has rejected by closing, if any. */
+  disconnected (end: ConnectionEnd): void {
+    this.#isStarted = false
+    clearTimeout(this.#flushTimer)
+    this.#control.clear()
+    if (isRateLimit(end)) this.#pacer.slowDown()
+
+    const culprit = this.#isolation.disconnected(end)
+    const explanation = explainRejection(end)
+    if (explanation) culprit?.fail?.('lost', { explanation })
+  }
+
+  /** Fails all queued messages, because the client is closed. */
+  failAll (): void {
+    this.#drain((message) => message.fail?.('closed'))
+  }
+
+  #enqueue (message: OutgoingMessage): SendResult {
+    measure(message)
+    const evicted = this.#messages.add(message)
+    if (!evicted) return refuse(message)
+    for (const victim of evicted) victim.fail?.('dropped')
+    return 'queued'
+  }
+
+  /** Flushes after the code that is running, which may still withdraw messages. */
+  #flushSoon (): void {
+    void Promise.resolve().then(() => this.flush())
+  }
+
+  #hasBacklog (): boolean {
+    return this.#isStarted && this.#next() !== undefined
+  }
+
+  #next (): OutgoingMessage | undefined {
+    if (this.#control.size === 0) return this.#messages.first
+    const [first] = this.#control
+    return first
+  }
+
+  #remove (message: OutgoingMessage): void {
+    this.#control.delete(message)
+    this.#messages.remove(message)
+  }
+
+  /** Empties the queue, one message at a time. */
+  #drain (handle: (message: OutgoingMessage) => void): void {
+    for (let message = this.#next(); message; message = this.#next()) {
+      this.#remove(message)
+      handle(message)
+    }
+  }
+}
+
+function refuse (message: OutgoingMessage, explanation?: string): SendResult {
+  message.fail?.('refused', { explanation })
+  return 'refused'
+}
+
+/** Sets and returns the size of a message. With several codecs it is that of the largest result. */
+function measure (message: OutgoingMessage): number {
+  message.size ||= Math.max(...message.encodings.map(byteLength))
+  return message.size
+}
