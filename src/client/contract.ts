@@ -65,7 +65,7 @@ export type JoinRequest<C extends ClientContract, F extends string = 'event'> =
 
 /** The `result` that `onJoin` receives for the join request `M`. */
 export type JoinResult<C extends ClientContract, F extends string, M> =
-  Joins<C>[M[F & keyof M] & keyof Joins<C>]
+  [keyof Joins<C>] extends [never] ? unknown : Joins<C>[M[F & keyof M] & keyof Joins<C>]
 
 /**
  * What the callback of `answer` returns: the contract's `Answer` (`answer` if it is handwritten),

@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream'
-import type { FieldValue, MessageWith } from '../client/types.ts'
+import type { FieldValue, MessageWith } from '../client/contract.ts'
 import {
   buildClosePayload, InvalidClosing, readClosePayload
 } from '../server/protocol/close-payload.ts'

@@ -1,7 +1,10 @@
-/* What the client makes of a route's contract, of one written by hand, and of none. */
+// The client's types with the contract of a route, with a handwritten one, and without one.
 import { Type, type TypeBoxTypeProvider } from '@fastify/type-provider-typebox'
 import { WebSocket } from 'ws'
-import { connect, type Client, type ClientState, type SendResult } from '../../src/client/index.ts'
+import {
+  connect, join, type Client, type ClientError, type ClientOptions, type ClientState, type Codec,
+  type QueueOptions, type ReplyError, type SendResult
+} from '../../src/client/index.ts'
 import { withTypeProvider, type ContractOf } from '../../src/index.ts'
 import { expectType } from './expect.ts'
 
@@ -69,3 +72,67 @@ connect('ws://x', { retries: 3 })
 
 // Without a contract messages are unknown.
 connect('ws://x').on('said', (message) => expectType<unknown>()(message))
+
+// Options that are declared as interfaces, and options that a program reads back.
+interface Limits { maxMessages: number, maxBytes: number }
+interface PacedLimits extends Limits { messagesPerSecond?: number }
+export const withLimits = (queue: Limits | PacedLimits): unknown => connect('ws://x', { queue })
+connect('ws://x', { queue: { maxBytes: 1, messagesPerSecond: 5 } })
+// @ts-expect-error -- a misspelt option
+connect('ws://x', { queue: { messagesPerSeconds: 5 } })
+
+export function readOptions (options: ClientOptions<ByHand, 'type', 'id'>): QueueOptions {
+  const encoded: string | Uint8Array | undefined = options.codec?.encode({ type: 'ping' })
+  expectType<number | undefined>()(options.queue?.messagesPerSecond)
+  return options.queue ?? { maxBytes: encoded?.length ?? 0 }
+}
+
+export function withCodecs (codec: Codec, bySubprotocol: Record<string, Codec>): void {
+  connect('ws://x', { codec })
+  connect('ws://x', { codec: bySubprotocol })
+  connect('ws://x', { codec: { json: codec } })
+  // @ts-expect-error -- not a codec
+  connect('ws://x', { codec: { json: 1 } })
+  // @ts-expect-error -- `decode` and `opcode` are missing
+  connect('ws://x', { codec: { encode: String } })
+  connect('ws://x', {
+    codec: { opcode: 'text', decode: String, encode: (message) => JSON.stringify(message) }
+  })
+}
+
+// Replies and joins of a handwritten contract.
+interface Shop {
+  send: { event: 'buy', item: string } | { event: 'cancel' } | { event: 'open', id: string } |
+  { event: 'typing' }
+  receive: { event: 'line', text: string }
+  replies: { buy: number, cancel: null }
+  joins: { open: { title: string } }
+}
+
+export async function shop (client: Client<Shop>): Promise<void> {
+  expectType<number>()(await client.request({ event: 'buy', item: 'tea' }))
+  expectType<null>()(await client.request({ event: 'cancel', ref: 7 }, { retry: true }))
+  // @ts-expect-error -- `item` is missing
+  await client.request({ event: 'buy' })
+  // @ts-expect-error -- has no reply
+  await client.request({ event: 'typing' })
+  // @ts-expect-error -- a join is not a request
+  await client.request({ event: 'open', id: 'a' })
+
+  const room = join(client, { event: 'open', id: 'a' }, {
+    onJoin: ({ result }) => expectType<{ title: string }>()(result),
+    onMessage: (message) => expectType<Shop['receive']>()(message),
+    onError: (error) => expectType<ReplyError | ClientError>()(error)
+  })
+  join(client, { event: 'open', id: 'a' }, { since: room.position })
+  // @ts-expect-error -- a request is not a join
+  join(client, { event: 'buy', item: 'tea' })
+  // @ts-expect-error -- `id` is missing
+  join(client, { event: 'open' })
+}
+
+// Without a contract, any request and any join compiles.
+void connect('ws://x').request({ event: 'buy' }).then((result) => expectType<unknown>()(result))
+join(connect('ws://x'), { event: 'open' }, {
+  onJoin: ({ result }) => expectType<unknown>()(result)
+})
