@@ -2,7 +2,7 @@ import type { RouteStats, WebsockStats } from '../server/telemetry/stats.ts'
 
 type Sample = readonly [value: number, ...labels: string[]]
 
-/** One metric. A sample holds its value, then the values of its labels. */
+/** The definition of one metric. Each sample is a value followed by its label values. */
 export interface Metric {
   readonly type: 'counter' | 'gauge'
   /** The name without the prefix. */
@@ -10,7 +10,7 @@ export interface Metric {
   readonly help: string
   readonly labels: readonly string[]
   readonly read: (stats: WebsockStats) => Sample[]
-  /** How prom-client joins the values of the workers of a cluster. Default: their sum. */
+  /** How prom-client aggregates the workers of a cluster. Undefined means their sum. */
   readonly aggregator: 'min' | 'max' | undefined
 }
 
@@ -19,95 +19,97 @@ type Counts = Readonly<Record<string, number>>
 /*
  * Every metric, named by the conventions of Prometheus: `_total` for counters, base units. Label
  * values are bounded: declared routes, close codes, error codes, names of callbacks.
- * docs/observing.md has a row for each, and test/docs/reference.test.ts holds the two against each
- * other.
+ * test/docs/reference.test.ts checks that the documentation lists each of them.
  */
 export const METRICS: readonly Metric[] = [
-  ofRoutes('connections', 'Connections by state: opening, open, closing',
+  routeMetric('connections', 'Connections by state: opening, open, closing',
     ({ connections }) => connections, 'state'),
-  ofRoutes('connections_accepted_total', 'Upgrades answered with 101', ({ accepted }) => accepted),
-  describe('connections_closed_total',
-    'Connections that have ended, by the type of the reason and the close code',
+  routeMetric('connections_accepted_total', 'Upgrades accepted with a 101 response',
+    ({ accepted }) => accepted),
+  metric('connections_closed_total',
+    'Closed connections, by reason type and close code',
     ['route', 'type', 'code'],
     ({ routes }) => entriesOf(routes).flatMap(([route, { closed }]) =>
       entriesOf(closed).flatMap(([type, codes]) => samplesOf(codes ?? {}, route, type)))),
-  ofRoutes('connections_closed_seconds_total',
-    'Total duration of the connections that have ended', ({ closedMs }) => closedMs / 1000),
-  describe('upgrades_refused_total',
-    'Upgrades not answered with 101, by the code of the error or the status',
+  routeMetric('connections_closed_seconds_total',
+    'Total duration of closed connections', ({ closedMs }) => closedMs / 1000),
+  metric('upgrades_refused_total',
+    'Rejected upgrades, by error code or HTTP status',
     ['route', 'reason'],
     ({ routes, upgradesRefused }) => [
       ...entriesOf(routes).flatMap(([route, { refused }]) => samplesOf(refused, route)),
       ...samplesOf(upgradesRefused, '')
     ]),
-  describe('upgrades_pending', 'Upgrades in progress', [],
+  metric('upgrades_pending', 'Upgrades in progress', [],
     ({ upgradesPending }) => [[upgradesPending]]),
-  ofRoutes('messages_received_total', 'Complete data messages received',
+  routeMetric('messages_received_total', 'Complete data messages received',
     ({ messagesReceived }) => messagesReceived),
-  ofRoutes('messages_sent_total', 'Messages written to the socket',
+  routeMetric('messages_sent_total', 'Messages written to the socket',
     ({ messagesSent }) => messagesSent),
-  ofRoutes('received_bytes_total', 'Bytes read from sockets after the upgrade',
+  routeMetric('received_bytes_total', 'Bytes read from sockets after the upgrade',
     ({ bytesReceived }) => bytesReceived),
-  ofRoutes('sent_bytes_total', 'Bytes written to sockets after the upgrade',
+  routeMetric('sent_bytes_total', 'Bytes written to sockets after the upgrade',
     ({ bytesSent }) => bytesSent),
-  ofRoutes('messages_refused_total', 'Messages refused, by kind: opcode, undecodable, mismatch',
+  routeMetric('messages_refused_total', 'Invalid messages, by kind: opcode, undecodable, mismatch',
     ({ messagesRefused }) => messagesRefused, 'kind'),
-  ofRoutes('messages_dropped_total', 'Messages dropped for slow peers',
+  routeMetric('messages_dropped_total', 'Messages dropped for slow peers',
     ({ messagesDropped }) => messagesDropped),
-  ofRoutes('infos_dropped_total', 'Infos dropped because the mailbox was full',
+  routeMetric('infos_dropped_total', 'Infos dropped because the mailbox was full',
     ({ infosDropped }) => infosDropped),
-  ofRoutes('timeouts_total', 'Timeouts: dead, idle, callback, close',
+  routeMetric('timeouts_total', 'Timeouts: dead, idle, callback, close',
     ({ timeouts }) => timeouts, 'kind'),
-  ofRoutes('reads_paused_total', 'How often reading of a socket was paused',
+  routeMetric('reads_paused_total', 'How often reading of a socket was paused',
     ({ readingPaused }) => readingPaused),
-  ofRoutes('slow_peers_total', 'How often a peer exceeded maxBufferedBytes',
+  routeMetric('slow_peers_total', 'How often a peer exceeded maxBufferedBytes',
     ({ slowPeers }) => slowPeers),
-  describe('readers_held', 'Connections whose reading is paused', [],
+  metric('readers_held', 'Connections whose reading is paused', [],
     ({ heldReaders }) => [[heldReaders.count]]),
-  describe('peers_slow', 'Connections whose peer is slow', [],
+  metric('peers_slow', 'Connections whose peer is slow', [],
     ({ slowPeers }) => [[slowPeers.count]]),
-  describe('mailboxes_long', 'Mailboxes that have held 16 letters and are not empty', [],
+  metric('mailboxes_long', 'Mailboxes that reached 16 items and are not yet empty', [],
     ({ longMailboxes }) => [[longMailboxes.count]]),
-  describe('mailbox_letters_max', 'Letters in the longest mailbox, 0 when none is long', [],
+  metric('mailbox_letters_max', 'Items in the longest mailbox, or 0 if none is long', [],
     ({ longMailboxes }) => [[longMailboxes.first[0]?.letters ?? 0]], 'max'),
-  ofCallbacks('callbacks_total', 'Calls of callbacks', ({ calls }) => calls),
-  ofCallbacks('callback_seconds_total', 'Time of callbacks', ({ ms }) => ms / 1000),
-  ofCallbacks('callback_failures_total', 'Failures of callbacks', ({ failures }) => failures),
-  describe('topics', 'Topics with subscribers', [], ({ topics }) => [[topics]]),
-  describe('subscriptions', 'Subscriptions to topics', [],
+  callbackMetric('callbacks_total', 'Callback calls', ({ calls }) => calls),
+  callbackMetric('callback_seconds_total', 'Time spent in callbacks', ({ ms }) => ms / 1000),
+  callbackMetric('callback_failures_total', 'Callback failures', ({ failures }) => failures),
+  metric('topics', 'Topics with subscribers', [], ({ topics }) => [[topics]]),
+  metric('subscriptions', 'Subscriptions to topics', [],
     ({ subscriptions }) => [[subscriptions]]),
-  describe('kept_followers', 'Kept topics that connections follow', [],
+  metric('kept_followers', 'Kept topics that connections follow', [],
     ({ kept }) => [[kept.followers]]),
-  describe('kept_returns_total',
-    'Clients that came back, and were told that they had missed nothing (recovered) or ' +
-    'something (missed)',
+  metric('kept_returns_total',
+    'Reconnects whose missed messages were all replayed (recovered) or had expired (missed)',
     ['result'],
     ({ kept: { recovered, missed } }) => samplesOf({ recovered, missed })),
-  describe('kept_unconfirmed_total', 'Messages that the broker did not confirm', [],
+  metric('kept_unconfirmed_total', 'Messages that the broker did not confirm', [],
     ({ kept }) => [[kept.unconfirmed]]),
-  describe('kept_held', 'Messages that wait for the broker', [], ({ kept }) => [[kept.held]]),
-  describe('kept_lost_total', 'Messages that were given up', [], ({ kept }) => [[kept.lost]]),
-  describe('kept_messages', 'Messages in the log of this process', [],
+  metric('kept_held', 'Messages buffered for the broker', [], ({ kept }) => [[kept.held]]),
+  metric('kept_lost_total', 'Buffered messages that were discarded', [],
+    ({ kept }) => [[kept.lost]]),
+  metric('kept_messages', 'Messages in the history cache of this process', [],
     ({ kept }) => [[kept.messages]]),
-  describe('kept_bytes', 'Memory of the log of this process', [], ({ kept }) => [[kept.bytes]]),
-  describe('presence_entries',
+  metric('kept_bytes', 'Memory of the history cache of this process', [],
+    ({ kept }) => [[kept.bytes]]),
+  metric('presence_entries',
     'Presence entries of this node (here) and of other nodes (elsewhere)',
     ['origin'],
     ({ presence: { here, elsewhere } }) => samplesOf({ here, elsewhere })),
-  ofEngine('engine_connected', 'The broker is connected', ({ connected }) => +connected, 'min'),
-  ofEngine('engine_ready',
+  engineMetric('engine_connected', 'The broker is connected',
+    ({ connected }) => +connected, 'min'),
+  engineMetric('engine_ready',
     'The broker is connected, accepts publications, and has all subscriptions',
     ({ ready }) => +ready, 'min'),
-  ofEngine('engine_topics_missing', 'Topics that are not subscribed at the broker',
+  engineMetric('engine_topics_missing', 'Topics that are not subscribed at the broker',
     ({ topicsMissing }) => topicsMissing),
-  ofEngine('engine_outages_total', 'How often the broker was lost', ({ outages }) => outages),
-  ofEngine('engine_gaps_total', 'How often subscribers were notified of a gap',
+  engineMetric('engine_outages_total', 'Broker outages', ({ outages }) => outages),
+  engineMetric('engine_gaps_total', 'How often subscribers were notified of a gap',
     ({ gaps }) => gaps),
-  ofEngine('engine_publications_lost_total', 'Publications that did not reach the broker',
+  engineMetric('engine_publications_lost_total', 'Publications that did not reach the broker',
     ({ lostPublications }) => lostPublications)
 ]
 
-function describe (
+function metric (
   name: string,
   help: string,
   labels: Metric['labels'],
@@ -119,41 +121,41 @@ function describe (
 }
 
 /** A metric with one value for each route, or for each route and value of a second label. */
-function ofRoutes (
+function routeMetric (
   name: string,
   help: string,
   read: (route: RouteStats) => number | Counts,
   label?: string
 ): Metric {
-  return describe(name, help, label === undefined ? ['route'] : ['route', label], ({ routes }) =>
+  return metric(name, help, label === undefined ? ['route'] : ['route', label], ({ routes }) =>
     entriesOf(routes).flatMap(([route, stats]) => samplesOf(read(stats), route)))
 }
 
-function ofCallbacks (
+function callbackMetric (
   name: string,
   help: string,
   read: (callback: NonNullable<RouteStats['callbacks']['init']>) => number
 ): Metric {
-  return ofRoutes(name, help, ({ callbacks }) =>
+  return routeMetric(name, help, ({ callbacks }) =>
     Object.fromEntries(entriesOf(callbacks).flatMap(([callback, stats]) =>
       stats === undefined ? [] : [[callback, read(stats)]])), 'callback')
 }
 
 /**
- * A metric of the engine. It has a label, because prom-client reports a 0 for a metric without
- * labels, also when there is no engine.
+ * A metric of the engine. It has a label because prom-client would report 0 for a metric without
+ * labels, even if there is no engine.
  */
-function ofEngine (
+function engineMetric (
   name: string,
   help: string,
   read: (engine: NonNullable<WebsockStats['engine']>) => number,
   aggregator?: 'min'
 ): Metric {
-  return describe(name, help, ['engine'], ({ engine }) =>
+  return metric(name, help, ['engine'], ({ engine }) =>
     engine === undefined ? [] : [[read(engine), engine.name]], aggregator)
 }
 
-/** The samples of one value, or of counts by the value of one more label. */
+/** Returns one sample for a number, or one per key, as an extra label, for a record. */
 function samplesOf (found: number | Counts, ...labels: string[]): Sample[] {
   return typeof found === 'number'
     ? [[found, ...labels]]

@@ -10,15 +10,16 @@ import { ownOptions, resolveOptions, type OptionTable } from '../server/options/
 import type { WebsockStats } from '../server/telemetry/stats.ts'
 import { METRICS, type Metric } from './descriptions.ts'
 
+/** The options of `websockMetrics`. */
 export interface WebsockMetricsOptions {
-  /** The registry of the application, such as `register` of prom-client. */
+  /** The application's prom-client registry, such as its default `register`. */
   readonly registry: Registry
-  /** Prefix of the names: letters, digits and `_`. Default `websocket_`. */
+  /** The prefix of all metric names: letters, digits and `_`. Default: `websocket_`. */
   readonly prefix?: string
 }
 
 const OPTIONS = {
-  // `register` checks it, because it has an error of its own.
+  // Validated in `register`, because it has its own error code.
   registry: [{ words: '', fits: () => true }],
   prefix: [{
     words: 'letters, digits and _',
@@ -27,11 +28,18 @@ const OPTIONS = {
 } as const satisfies OptionTable<WebsockMetricsOptions>
 
 /**
- * A Fastify plugin that registers the counts of `app.websock.stats()` as prom-client metrics. Each
- * scrape reads them, and `app.close()` removes them from the registry.
+ * A Fastify plugin that exposes `app.websock.stats()` as prom-client metrics. They are read on each
+ * scrape, and removed from the registry by `app.close()`.
  *
- * Throws FST_WEBSOCK_METRIC_EXISTS, and registers nothing, when the registry already has one of the
- * names.
+ * Throws FST_WEBSOCK_METRIC_EXISTS, and registers nothing, if one of the names is taken.
+ *
+ * @example
+ * import { register } from 'prom-client'
+ * import { websockMetrics } from 'fastify-websock/metrics'
+ *
+ * await app.register(websock)
+ * await app.register(websockMetrics, { registry: register })
+ * app.get('/metrics', () => register.metrics())
  */
 export const websockMetrics = fp(register, { fastify: '5.x', name: 'fastify-websock-metrics' })
 
@@ -94,7 +102,7 @@ function oncePerTurn<Value> (build: () => Value): () => Value {
   }
 }
 
-/** Tells whether a value is a registry, perhaps of another copy of prom-client. */
+/** Duck-typed, because the registry may come from another copy of prom-client. */
 function isRegistry (value: unknown): value is Registry {
   const methods = ['registerMetric', 'getSingleMetric', 'removeSingleMetric', 'metrics']
   return typeof value === 'object' && value !== null &&

@@ -1,37 +1,38 @@
 import { callUntilOver } from '../foreign-value.ts'
 
-/** Number of calls of one callback that are timed in each second. */
+/** The number of calls per second that are timed individually. */
 const TIMED_PER_SECOND = 256
-/**
- * Of the further calls, one in THINNING is timed, and counts for THINNING calls. A power of two.
- */
-const THINNING = 64
+/** Above that, one call in this many is timed. Must be a power of two. */
+const SAMPLE_INTERVAL = 64
 
 const UNTIMED = 0
 
 /**
- * Counts the calls of one callback on one route, and measures their time.
+ * Counts and times the calls of one callback on one route.
  *
- * Reading the clock twice can take longer than a small callback. So only some of many calls are
- * timed, and each of those counts for `THINNING` calls. `ms` is exact for up to `TIMED_PER_SECOND`
- * calls a second, and an unbiased estimate for more.
+ * Reading the clock twice can take longer than a small callback, so frequent calls are sampled.
+ * `ms` is exact up to TIMED_PER_SECOND calls per second, and an unbiased estimate above that.
  */
 export class CallbackMeter {
   calls = 0
   failures = 0
-  /** Time from the call until the callback has returned or its promise has settled. */
+  /** The total time from each call until it returned or its promise settled. */
   ms = 0
   #budget = 0
-  #budgetFrom = -Infinity
+  #budgetRefilledAt = -Infinity
 
-  /** Begins a call. Returns the argument for `ended`. */
+  /**
+   * Records the start of a call, and returns a token for `ended`: the start time, negated for a
+   * sampled call, or UNTIMED. A number, so that the hot path allocates nothing.
+   */
   started (): number {
-    const isSample = (this.calls++ & (THINNING - 1)) === 0
+    const isSample = (this.calls++ & (SAMPLE_INTERVAL - 1)) === 0
     if (this.#budget === 0 && !isSample) return UNTIMED
     const now = performance.now()
-    // Only at a sample, so that the first call behind the budget is one, too.
-    if (isSample && now - this.#budgetFrom >= 1000) {
-      this.#budgetFrom = now
+    // Refill only on a sampled call. The budget then also ends just before one, which keeps the
+    // estimate unbiased.
+    if (isSample && now - this.#budgetRefilledAt >= 1000) {
+      this.#budgetRefilledAt = now
       this.#budget = TIMED_PER_SECOND
     }
     if (this.#budget === 0) return -now
@@ -39,13 +40,10 @@ export class CallbackMeter {
     return now
   }
 
-  /**
-   * Ends a call that has returned, thrown or settled. Returns a value with which a second `ended`
-   * does nothing.
-   */
+  /** Records the end of a call. Returns a token for which a second `ended` does nothing. */
   ended (startedAt: number): number {
     if (startedAt > 0) this.ms += performance.now() - startedAt
-    else if (startedAt < 0) this.ms += (performance.now() + startedAt) * THINNING
+    else if (startedAt < 0) this.ms += (performance.now() + startedAt) * SAMPLE_INTERVAL
     return UNTIMED
   }
 

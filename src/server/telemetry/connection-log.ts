@@ -7,7 +7,7 @@ import { writeLog, type LogLevel } from '../log.ts'
 import type { ConnectionSummary } from './channels.ts'
 import type { ObservedConnection } from './telemetry.ts'
 
-/** The fields of the log line at the end of a connection, in order. */
+/** The fields of the `websocket closed` log entry, in order. */
 export const CONNECTION_LOG_FIELDS = [
   'websocket',
   'route',
@@ -23,26 +23,27 @@ export const CONNECTION_LOG_FIELDS = [
   'problem'
 ] as const
 
+/** A field name for the `connectionLogFields` option. */
 export type ConnectionLogField = (typeof CONNECTION_LOG_FIELDS)[number]
 
 export interface ConnectionLogOptions {
   readonly connectionLogLevel: 'silent' | LogLevel
-  /** The fields to log. Undefined: all. */
+  /** The fields to log, or undefined for all. */
   readonly connectionLogFields: readonly ConnectionLogField[] | undefined
 }
 
 /*
- * Both lines are written by the logger of the upgrade request, which adds the request's id. They
- * contain no other data of the request: no URL, no header.
+ * Both entries are written by the logger of the upgrade request, which adds the request id. They
+ * contain nothing else from the request, because URLs and headers may hold credentials.
  */
 
-/** Writes a line at `debug` when a connection begins. */
+/** Logs `websocket opened` at the `debug` level. */
 export function logOpening ({ id, route, options, limits }: ObservedConnection): void {
   if (limits.connectionLogLevel === 'silent') return
   writeLog(() => options.log, 'debug', { websocket: id, route: route.url }, 'websocket opened')
 }
 
-/** Writes a line when a connection has ended. */
+/** Logs `websocket closed` at the configured level. */
 export function logEnd (
   { id, route, options, limits }: ObservedConnection,
   summary: ConnectionSummary
@@ -57,7 +58,7 @@ export function logEnd (
   writeLog(() => options.log, level, fields, 'websocket closed')
 }
 
-/** Describes a connection that has ended. */
+/** Builds the summary of a closed connection, for the log and the diagnostics channel. */
 export function summarize (connection: ObservedConnection): ConnectionSummary {
   const { endReason: reason, closeFrame, openedAt, transport: { bytesRead, queue } } = connection
   const problem = reason?.type === 'error' ? problemOf(reason.error) : undefined
@@ -84,21 +85,25 @@ function nameOf (thrown: unknown): string {
   })
 }
 
-/** The errors whose texts are about the client. Those of an application may be confidential. */
-const ABOUT_CLIENTS = [
+/** The errors whose messages are safe to log. An application's may be confidential. */
+const CLIENT_ERRORS = [
   FST_WEBSOCK_INVALID_MESSAGE, FST_WEBSOCK_MAILBOX_FULL, FST_WEBSOCK_PROTOCOL_ERROR,
   FST_WEBSOCK_RATE_LIMITED, FST_WEBSOCK_SLOW_PEER
 ]
 
-/** Says what the client did wrong, and where its message is no JSON. Undefined for other errors. */
+/**
+ * Describes what the client did wrong, with the position of a JSON syntax error. Returns undefined
+ * for any other error.
+ */
 export function problemOf (thrown: unknown): string | undefined {
   try {
-    if (!ABOUT_CLIENTS.some((kind) => thrown instanceof kind)) return undefined
+    if (!CLIENT_ERRORS.some((kind) => thrown instanceof kind)) return undefined
     const { message, cause } = thrown as Error
-    const place = cause instanceof SyntaxError ? cause.message : ''
-    // Other texts may quote the message. V8 begins with a quotation only for `"undefined"` and the
-    // like.
-    return /JSON at position \d+|JSON input$|^"/.test(place) ? `${message}: ${place}` : message
+    const syntaxProblem = cause instanceof SyntaxError ? cause.message : ''
+    // Other syntax errors quote the client's message, which must not be logged. V8 starts with a
+    // quotation only for fixed strings such as `"undefined"`.
+    const isSafe = /JSON at position \d+|JSON input$|^"/.test(syntaxProblem)
+    return isSafe ? `${message}: ${syntaxProblem}` : message
   } catch {
     return undefined
   }
