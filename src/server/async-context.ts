@@ -3,8 +3,8 @@ import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 const TYPE = 'fastify-websock'
 
 /**
- * The async context in which this object was created, with its AsyncLocalStorage stores. Callbacks
- * run in it instead of in the context of the code that triggers them.
+ * Captures the async context, with its AsyncLocalStorage stores, in which it is created. Callbacks
+ * run in that context instead of that of the code that happens to trigger them.
  */
 export class AsyncContext {
   readonly #resource: AsyncResource
@@ -14,7 +14,7 @@ export class AsyncContext {
     this.#resource = KEEPS_ENTERED_STORES ? copyOf(resource) : resource
   }
 
-  /** Calls a function in this context. A store entered with `enterWith` is left after the call. */
+  /** Calls a function in this context. A store set with `enterWith` does not outlast the call. */
   enter<Self, Arg, Result> (call: (this: Self, arg: Arg) => Result, self: Self, arg: Arg): Result {
     const resource = KEEPS_ENTERED_STORES ? copyOf(this.#resource) : this.#resource
     return enterResource.call(resource, call, self, arg) as Result
@@ -26,8 +26,8 @@ const enterResource = AsyncResource.prototype.runInAsyncScope as (
 ) => unknown
 
 /**
- * True when `enterWith` changes the resource for all later calls. In Node 20 and 22 stores are
- * properties of the resource; from Node 24 on a resource does not change.
+ * True if `enterWith` mutates the resource, so that its store leaks into later calls. That is so in
+ * Node 20 and 22, where stores are properties of the resource, but not from Node 24 on.
  */
 const KEEPS_ENTERED_STORES = keepsEnteredStores()
 
@@ -40,10 +40,7 @@ function keepsEnteredStores (): boolean {
   return kept
 }
 
-/**
- * Copies a resource: its ids and stores are properties in those versions. That takes half the time
- * of creating a resource.
- */
+/** Copies the ids and stores of a resource in Node 20 and 22, twice as fast as creating one. */
 function copyOf (resource: AsyncResource): AsyncResource {
   return { ...resource } as AsyncResource
 }

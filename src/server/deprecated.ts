@@ -2,12 +2,13 @@ import { deprecate } from 'node:util'
 import { FST_WEBSOCK_UNSENDABLE } from './errors.ts'
 
 /*
- * Names of 0.1.0 that stay for the programs that use them. Each warns once a process.
+ * Compatibility (0.1.0): its programs call `ws.sendAfter`, `ws.sendInterval` and `ref.send`, and
+ * pass `fastLane`. Without these aliases they would throw. Each warns once per process.
  */
 
 interface Timer { readonly cancel: () => void }
 
-/** Old names of `ws` in callbacks. */
+/** Deprecated methods of `ws`. */
 export interface DeprecatedContext<in Info> {
   /** @deprecated Use `postAfter`. */
   readonly sendAfter: (info: Info, ms: number) => Timer
@@ -15,24 +16,27 @@ export interface DeprecatedContext<in Info> {
   readonly sendInterval: (info: Info, ms: number) => Timer
 }
 
-/** Old names of refs. */
+/** Deprecated methods of a ref. */
 export interface DeprecatedRef<in Info> {
   /** @deprecated Use `post`. */
   readonly send: (info: Info) => boolean
 }
 
-/** Old options of the plugin and of routes. */
+/** Deprecated plugin and route options. */
 export interface DeprecatedOptions {
   /** @deprecated Remove it: it has no effect. */
   readonly fastLane?: boolean
 }
 
-/** Options without the old ones. */
+/** Options without the deprecated ones. */
 export type Current<O> = Omit<O, keyof DeprecatedOptions>
 
 const warnOfFastLane = deprecate(() => {}, 'The option `fastLane` has no effect: remove it')
 
-/** Defines old names of methods: `names` has the new name of each. `owner` is used in the text. */
+/**
+ * Defines deprecated aliases. `names` maps each old name to the new one, and `owner` is for the
+ * warning.
+ */
 export function keepOldNames (
   prototype: object, owner: string, names: Readonly<Record<string, string>>
 ): void {
@@ -57,9 +61,7 @@ export function withoutOldOptions<O extends DeprecatedOptions> (given: O): Curre
   return others
 }
 
-/**
- * Adds to the error of `ws.send` where an info belongs: `ws.send` posted infos in 0.1.0.
- */
+/** Adds a hint about `ws.post` to an error from `ws.send`, which posted infos in 0.1.0. */
 export function nameOfPost (error: unknown): unknown {
   if (error instanceof FST_WEBSOCK_UNSENDABLE) {
     error.message += '. For an info to this connection\'s own handler, call ws.post(info)'

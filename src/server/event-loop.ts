@@ -1,126 +1,122 @@
-/**
- * A task for the end of a tick: it runs when the current synchronous code has returned. Must not
- * throw.
- */
+/** A task that runs when the current synchronous code has returned (`nextTick`). Must not throw. */
 export interface TickTask {
   endTick (): void
 }
 
-/**
- * A task for the end of a turn: it runs when the event loop has handled all reads. Must not throw.
- */
+/** A task that runs after the event loop has handled I/O (`setImmediate`). Must not throw. */
 export interface TurnTask {
   endTurn (): void
 }
 
-/** Creates the timers of connections. */
+/** The timer functions that connections use. */
 export interface Clock {
   setTimeout (task: () => void, ms: number): Alarm
   setInterval (task: () => void, ms: number): Alarm
   clearTimeout (alarm: Alarm): void
 }
 
+/** The handle of a timer. */
 export interface Alarm {
   unref (): unknown
 }
 
-/** The longest time of a timer. Node runs a longer one after 1 ms, with a warning. */
+/** The maximum delay of a timer. Node runs a longer one after 1 ms, with a warning. */
 export const MAX_TIMER_MS = 2_147_483_647
 
-// Taken once: a test of the application may mock these functions and never run their tasks.
+// Captured at load time: an application's tests may mock these and never run the tasks.
 const { nextTick } = process
 const { setImmediate } = globalThis
 
-/** How long code that need not wait may keep the event loop in one turn. */
-const SLICE_MS = 5
+/** How long a loop that calls `share` may run before it yields to the event loop. */
+const TIME_SLICE_MS = 5
 
-/** How often the event loop is watched. */
-const WATCH_MS = 200
-/** A watch that is less late than this has found a busy process, not one that stood still. */
-const USUAL_DELAY_MS = 100
+/** The interval of the timer that detects stalls. */
+const STALL_CHECK_MS = 200
+/** If that timer is late by less than this, the process is busy, not stalled. */
+const TOLERATED_LAG_MS = 100
 
 /**
- * Runs the tasks of one app at the end of a tick or of a turn of the event loop, and measures time
- * without the time in which this process stood still: its event loop was blocked, or the process or
- * its machine was paused.
+ * Schedules the deferred tasks of one app, and provides a clock that excludes stalls.
+ *
+ * A *tick* is one run of synchronous code, and a *turn* is one iteration of the event loop. A
+ * *stall* is a period in which the loop was blocked, or the process or its machine was suspended.
+ * Timeouts exclude stalls, so that clients are not disconnected for the server's own pause.
  */
 export class EventLoop {
-  /** Replaced by tests that advance time themselves. */
-  // A cast, because `clearTimeout` of Node does not accept every `Alarm`.
+  /** Tests replace it with a fake clock. Cast, as Node's `clearTimeout` takes only its timers. */
   clock: Clock = globalThis as unknown as Clock
   #tickTasks: TickTask[] = []
   #turnTasks: TurnTask[] = []
-  /** When the slice of this turn ends, in ms of `performance.now()`. */
+  /** When this turn's time slice ends, in ms of `performance.now()`. */
   #sliceEndsAt: number | undefined
-  /** When the next watch is due, in ms of `performance.now()`. */
-  #watchAt = Infinity
-  /** How long the process stood still in all, how long the last time, and when that ended. */
-  #lostMs = 0
-  #lastLostMs = 0
-  #lastLostAt = 0
+  /** When the next stall check is due, in ms of `performance.now()`. */
+  #nextCheckAt = Infinity
+  #totalStallMs = 0
+  /** The length of the most recent stall, and when it ended. */
+  #lastStallMs = 0
+  #lastStallEndedAt = 0
 
-  /** Notices from now on that the process stands still. Returns a function that ends it. */
+  /** Starts detecting stalls. Returns a function that stops it. */
   watch (): () => void {
-    const watch = (): void => {
-      this.#watchAt = this.#notice() + WATCH_MS
+    const check = (): void => {
+      this.#nextCheckAt = this.#detectStall() + STALL_CHECK_MS
     }
-    watch()
-    const timer = setInterval(watch, WATCH_MS).unref()
+    check()
+    const timer = setInterval(check, STALL_CHECK_MS).unref()
     return () => {
       clearInterval(timer)
-      this.#watchAt = Infinity
+      this.#nextCheckAt = Infinity
     }
   }
 
   /**
-   * The time in ms, of a clock that stands still while the process does. Time limits of peers and
-   * of handlers use it. It may run on for the first 300 ms of a stand-still.
+   * Returns the time in ms, on a clock that pauses during stalls. Timeouts for clients and handlers
+   * use it. Up to the first 300 ms of a stall may go undetected.
    */
-  now (): number { return this.#notice() - this.#lostMs }
+  now (): number { return this.#detectStall() - this.#totalStallMs }
 
   /**
-   * How long the process has just stood still, in ms: less with each ms since then. What peers sent
-   * meanwhile is read about now.
+   * Returns the length of the last stall in ms, minus the time since it ended. While this is
+   * positive, data that clients sent during the stall is arriving in a burst.
    */
   justLostMs (): number {
-    return Math.max(0, this.#lastLostMs - (this.#notice() - this.#lastLostAt))
+    return Math.max(0, this.#lastStallMs - (this.#detectStall() - this.#lastStallEndedAt))
   }
 
-  /** Returns `performance.now()`. */
-  #notice (): number {
+  /** Records a stall if the check is overdue. Returns `performance.now()`. */
+  #detectStall (): number {
     const now = performance.now()
-    const lateMs = now - this.#watchAt - USUAL_DELAY_MS
+    const lateMs = now - this.#nextCheckAt - TOLERATED_LAG_MS
     if (lateMs > 0) {
-      this.#lostMs += lateMs
-      this.#lastLostMs = lateMs
-      this.#lastLostAt = now
-      this.#watchAt = now + WATCH_MS
+      this.#totalStallMs += lateMs
+      this.#lastStallMs = lateMs
+      this.#lastStallEndedAt = now
+      this.#nextCheckAt = now + STALL_CHECK_MS
     }
     return now
   }
 
-  /** Runs a task at the end of the tick, in the order of the calls. */
+  /** Runs a task at the end of the tick. Tasks run in the order in which they were added. */
   atEndOfTick (task: TickTask): void {
     if (this.#tickTasks.push(task) === 1) nextTick(this.#endTick)
   }
 
   /**
-   * Runs a task at the end of the turn, in the order of the calls. Not in a microtask: microtasks
-   * run before the next read, so connections that keep posting infos to each other would block all
-   * others.
+   * Runs a task at the end of the turn, in order. Not in a microtask: those run before the next
+   * read, so connections that keep posting infos to each other would starve all others.
    */
   atEndOfTurn (task: TurnTask): void {
     if (this.#turnTasks.push(task) === 1) setImmediate(this.#endTurn)
   }
 
   /**
-   * Resolves at once, and in the next turn when this one has lasted long. A loop that awaits only
-   * promises would let no timer run and no socket be read.
+   * Yields to the event loop if this turn has used up its time slice. A loop that awaits only
+   * resolved promises would otherwise starve timers and sockets.
    */
   async share (): Promise<void> {
     const now = performance.now()
     if (this.#sliceEndsAt === undefined) {
-      this.#sliceEndsAt = now + SLICE_MS
+      this.#sliceEndsAt = now + TIME_SLICE_MS
       this.atEndOfTurn({ endTurn: () => { this.#sliceEndsAt = undefined } })
     } else if (now > this.#sliceEndsAt) {
       await new Promise<void>((resolve) => { this.atEndOfTurn({ endTurn: resolve }) })
@@ -140,30 +136,30 @@ export class EventLoop {
   }
 }
 
-/** A time limit by the clock of the event loop. */
+/** A timeout that does not count stalls of the process. */
 export class TimeLimit {
   readonly #loop: EventLoop
   readonly #task: () => void
-  readonly #until: number
-  #isOver = false
+  readonly #deadline: number
+  #hasExpired = false
   #timer: NodeJS.Timeout
 
   constructor (loop: EventLoop, ms: number, task: () => void) {
     this.#loop = loop
     this.#task = task
-    this.#until = loop.now() + ms
+    this.#deadline = loop.now() + ms
     this.#timer = setTimeout(end, ms, this)
   }
 
   stop (): void { clearTimeout(this.#timer) }
-  /** Lets the process end before the limit. */
+  /** Lets the process exit while the timeout is pending. */
   unref (): void { this.#timer.unref() }
 
   end (): void {
-    if (this.#isOver) return this.#task()
-    const leftMs = this.#until - this.#loop.now()
-    // One more turn, in which everything is read that has arrived in time.
-    this.#isOver = leftMs <= 0
+    if (this.#hasExpired) return this.#task()
+    const leftMs = this.#deadline - this.#loop.now()
+    // After the deadline, allow one more turn to read data that arrived in time.
+    this.#hasExpired = leftMs <= 0
     // Node 24 prints a TimeoutNegativeWarning for a negative delay.
     this.#timer = setTimeout(end, Math.max(0, leftMs), this)
   }

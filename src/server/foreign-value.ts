@@ -1,10 +1,10 @@
 /*
- * Helpers for values that foreign code has returned or thrown: a handler, a codec, a validator, a
- * serializer, a logger. Reading such a value may throw (a getter, a proxy, a `toString`), and a
- * promise may reject without a handler.
+ * Helpers for values that application code returned or threw: a handler, codec, validator,
+ * serializer or logger. Merely reading such a value can throw (a getter, a proxy, a `toString`),
+ * and a promise can reject with nobody listening.
  */
 
-/** Tells whether a value is a promise of any class. Throws what its `then` getter throws. */
+/** True for a promise of any implementation. Throws if the `then` getter throws. */
 export function isThenable (value: unknown): value is PromiseLike<unknown> {
   return (
     typeof value === 'object' &&
@@ -14,39 +14,39 @@ export function isThenable (value: unknown): value is PromiseLike<unknown> {
 }
 
 /**
- * Calls a function, and `over` once: when it has returned or thrown, or when its promise has
- * settled. That is awaited only once, because `then` of a lazy promise starts its work.
+ * Calls `call`, then calls `onDone` once it has returned, thrown, or its promise has settled. The
+ * promise is awaited only once, because each `then` on a lazy promise restarts its work.
  */
-export function callUntilOver<Result> (call: () => Result, over: () => void): Result {
+export function callUntilOver<Result> (call: () => Result, onDone: () => void): Result {
   let settles = false
   try {
     const result = call()
     settles = isThenable(result)
-    return settles ? settleThen(result, over) as Result : result
+    return settles ? settleThen(result, onDone) as Result : result
   } finally {
-    if (!settles) over()
+    if (!settles) onDone()
   }
 }
 
-async function settleThen (running: unknown, over: () => void): Promise<unknown> {
+async function settleThen (running: unknown, onDone: () => void): Promise<unknown> {
   try {
     return await running
   } finally {
-    over()
+    onDone()
   }
 }
 
-/** Ignores the rejection of a promise that is not awaited, which would end the process. */
+/** Marks a promise as handled, because an unhandled rejection would crash the process. */
 export function ignoreRejection (promise: PromiseLike<unknown>): void {
   Promise.resolve(promise).catch(() => {})
 }
 
-/** Returns the message of a thrown value, for one of our own texts. Never throws. */
+/** Returns the message of a thrown value, for use in our own messages. Never throws. */
 export function messageOf (thrown: unknown): string {
   return textOf(() => String(thrown instanceof Error ? thrown.message : thrown))
 }
 
-/** Returns the text that `read` returns, or a placeholder when it throws. */
+/** Returns the result of `read`, or a placeholder if it throws. */
 export function textOf (read: () => string): string {
   try {
     return read()
@@ -55,7 +55,7 @@ export function textOf (read: () => string): string {
   }
 }
 
-/** Returns the value that JSON.stringify would write. */
+/** Applies `toJSON`, if the value has one, as JSON.stringify does. */
 export function toJson (value: NonNullable<unknown>): unknown {
   const { toJSON } = value as { toJSON?: unknown }
   return typeof toJSON === 'function' ? toJSON.call(value, '') as unknown : value

@@ -16,11 +16,11 @@ export type LogTarget = {
 export type Log = () => LogTarget
 
 /**
- * Writes a log line. The library logs only through this function.
+ * Writes a log entry. The library logs only through this function.
  *
- * Never throws or rejects, even when a getter of the error, a serializer, the logger or the
- * creation of a child logger fails. An error that the logger cannot write is described in the field
- * `problem` instead of `err`. If that fails, too, only the text is written.
+ * It never throws or rejects, even if a getter of the error, a serializer or the logger fails. An
+ * error that the logger cannot serialize is described in the field `problem` instead of `err`. If
+ * that fails too, only the message is written.
  */
 export function writeLog (log: Log, level: LogLevel, fields: LogFields, text: string): void {
   for (let attempt = 1; attempt <= 3; attempt++) {
@@ -54,10 +54,7 @@ export function childOf<L> (
   }
 }
 
-/**
- * Converts a thrown value to a log field. An object stays as it is. Other values become text,
- * because loggers omit undefined and symbols.
- */
+/** Converts a thrown primitive to a string, because loggers omit undefined and symbols. */
 function reasonOf (thrown: unknown): unknown {
   return typeof thrown === 'object' && thrown !== null ? thrown : textOf(() => String(thrown))
 }

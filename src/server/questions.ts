@@ -5,7 +5,7 @@ import type { EventLoop } from './event-loop.ts'
 /** Returns the answer, or throws the reason why there is none. */
 export type Outcome = () => unknown
 
-/** When the wait for an answer ends. */
+/** The conditions that cancel a pending question. */
 export interface AskLimits {
   readonly timeoutMs: number
   readonly signal?: AbortSignal | undefined
@@ -16,70 +16,71 @@ const RANDOM_DIGITS = 7
 const REF = /^\d{15}$/
 
 /**
- * Questions to clients that wait for their answers, by ref. Each settles: with its answer, after
- * its time, by its signal, or by `end`.
+ * The pending questions (requests from the server to a client, made with `ask`), by their `ref`
+ * (correlation id). Each one settles: with its answer, on timeout, on abort, or through `end`.
  *
- * A ref has 15 digits, which no encoding escapes, and which fit a protocol whose ids are numbers.
- * The first 8 are the same for each question to one connection, so that a late answer is recognized
- * and nothing has to be remembered for it. The others are random.
+ * A ref has 15 digits, so that no encoding escapes it and it fits protocols with numeric ids. The
+ * first 8 are fixed per connection, so that a late answer is recognized without remembering expired
+ * refs. The rest are random.
  */
 export class Questions {
   readonly #loop: EventLoop
-  readonly #waiting = new Map<string, (outcome: Outcome) => void>()
+  readonly #pending = new Map<string, (outcome: Outcome) => void>()
 
   constructor (loop: EventLoop) {
     this.#loop = loop
   }
 
-  get size (): number { return this.#waiting.size }
+  get size (): number { return this.#pending.size }
 
   createRef (prefix: string): string {
     let ref: string
     do {
       ref = prefix + String(randomInt(10 ** RANDOM_DIGITS)).padStart(RANDOM_DIGITS, '0')
-    } while (this.#waiting.has(ref))
+    } while (this.#pending.has(ref))
     return ref
   }
 
   /**
-   * Resolves with the outcome, which the caller calls. It never rejects, so it need not be awaited.
-   * `hint`: why the answer may be late, for the text of the error. Throws the reason of an aborted
-   * signal.
+   * Registers a question, and resolves with its outcome. The promise never rejects, so it need not
+   * be awaited. `hint` adds a likely cause to the timeout error. Throws if the signal is already
+   * aborted.
    */
   wait (ref: string, { timeoutMs, signal }: AskLimits, hint = () => ''): Promise<Outcome> {
     signal?.throwIfAborted()
-    if (this.#waiting.has(ref)) throw new FST_WEBSOCK_NO_ANSWER('another question has its ref')
+    if (this.#pending.has(ref)) throw new FST_WEBSOCK_NO_ANSWER('another question has its ref')
     const { clock } = this.#loop
     return new Promise((resolve) => {
       const settle = (outcome: Outcome): void => {
-        this.#waiting.delete(ref)
+        this.#pending.delete(ref)
         clock.clearTimeout(timer)
         signal?.removeEventListener('abort', abort)
         resolve(outcome)
       }
       const abort = (): void => settle(() => { throw signal?.reason })
       const endTurn = (): void => this.fail(ref, `${timeoutMs} ms have passed${hint()}`)
-      // One more turn, in which everything is read that has arrived in time.
+      // After the timeout, allow one more turn to read an answer that arrived in time.
       const timer = clock.setTimeout(() => this.#loop.atEndOfTurn({ endTurn }), timeoutMs)
       timer.unref()
       signal?.addEventListener('abort', abort)
-      this.#waiting.set(ref, settle)
+      this.#pending.set(ref, settle)
     })
   }
 
-  settle (ref: string, outcome: Outcome): void { this.#waiting.get(ref)?.(outcome) }
+  settle (ref: string, outcome: Outcome): void { this.#pending.get(ref)?.(outcome) }
   fail (ref: string, why: string): void {
     this.settle(ref, () => { throw new FST_WEBSOCK_NO_ANSWER(why) })
   }
 
+  /** Settles all pending questions with the same outcome. */
   end (outcome: Outcome): void {
-    for (const settle of this.#waiting.values()) settle(outcome)
+    for (const settle of this.#pending.values()) settle(outcome)
   }
 }
 
 /**
- * Returns the first digits of all refs of one connection. Every node that asks it computes the same
- * ones, also one of another release.
+ * Returns the digits with which all refs of one connection start. Every node must compute the same
+ * prefix, including nodes of other releases.
  */
 export function prefixOf (address: string): string {
   const number = createHash('sha256').update(address).digest().readUIntBE(0, 6)
@@ -91,7 +92,7 @@ export function isRefOf (address: string, ref: unknown): ref is string {
   return typeof ref === 'string' && REF.test(ref) && ref.startsWith(prefixOf(address))
 }
 
-/** Finds the ref in an answer: one of its fields or, in an array, one of its items. */
+/** Finds the ref among the properties of an answer, or among its items if it is an array. */
 export function findRef (answer: unknown, prefix: string): string | undefined {
   if (typeof answer !== 'object' || answer === null) return undefined
   return Object.values(answer as Record<string, unknown>)
@@ -99,7 +100,7 @@ export function findRef (answer: unknown, prefix: string): string | undefined {
     .find((value) => value.startsWith(prefix) && REF.test(value))
 }
 
-/** Puts the ref into a question: into the field `ref`, or where the function puts it. */
+/** Adds the ref to a question as the property `ref`, or passes it to a question function. */
 export function putRef (question: unknown, ref: string): unknown {
   if (typeof question === 'function') return (question as (ref: string) => unknown)(ref)
   if (typeof question === 'object' && question !== null && !Array.isArray(question)) {

@@ -6,7 +6,7 @@ interface Entry<T> {
   readonly value: T
 }
 
-/** The values of something over time. The older the entries are, the fewer of them are kept. */
+/** Samples of a value over time, in bounded memory. Older samples are kept more sparsely. */
 export class History<T> {
   #entries: ReadonlyArray<Entry<T>> = []
 
@@ -14,16 +14,16 @@ export class History<T> {
     return this.#entries.at(-1)
   }
 
-  /** `at` must not be less than that of the last entry. */
+  /** `at` must not be earlier than the last sample. */
   add (at: number, value: T): void {
     const entries = [...this.#entries, { at, value }]
-    // The first entry is always kept.
+    // Thin out the older half. The very first entry always stays.
     this.#entries = entries.length <= MAX_ENTRIES
       ? entries
       : entries.filter((_entry, i) => i % 2 === 0 || i > MAX_ENTRIES / 2)
   }
 
-  /** Returns the newest entry that `isWanted` accepts, or else the oldest entry. */
+  /** Returns the newest sample that `isWanted` accepts, or else the oldest sample. */
   findLast (isWanted: (entry: Entry<T>) => boolean): Entry<T> | undefined {
     return this.#entries.findLast(isWanted) ?? this.#entries[0]
   }

@@ -1,13 +1,13 @@
-/** Settles like the promise. Rejects with these words when that takes longer than `ms`. */
+/** Settles like the promise, or rejects with `message` if that takes longer than `ms`. */
 export async function within<T> (
-  ms: number, promise: Promise<T>, words = `it took more than ${ms} ms`
+  ms: number, promise: Promise<T>, message = `it took more than ${ms} ms`
 ): Promise<T> {
   let timer: NodeJS.Timeout | undefined
-  const late = new Promise<never>((_resolve, reject) => {
-    timer = setTimeout(() => reject(new Error(words)), ms)
+  const timeout = new Promise<never>((_resolve, reject) => {
+    timer = setTimeout(() => reject(new Error(message)), ms)
   })
   try {
-    return await Promise.race([promise, late])
+    return await Promise.race([promise, timeout])
   } finally {
     clearTimeout(timer)
   }
