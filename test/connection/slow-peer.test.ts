@@ -3,7 +3,6 @@ import type { TerminateReason, WebsocketOptions } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'
 import { frame, openRaw, text, type RawClient } from '../helpers/raw.ts'
 import { startRoute, type Teardown, type TestServer } from '../helpers/server.ts'
-import { until } from '../helpers/until.ts'
 
 const KIB = 1024
 const CHUNK = 64 * KIB

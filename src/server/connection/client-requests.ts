@@ -105,5 +105,5 @@ export class ClientRequests {
 }
 
 const MAILBOX_FULL_HINT =
-  '. It cannot be heard: the mailbox is full. Ask in a task of ws.run, and let ' +
-  '`maxTasks` be as many as the client sends requests at once'
+  '. The response cannot be read because the mailbox is full. Call ws.ask in a ws.run task, and ' +
+  'set `maxTasks` to at least the number of concurrent requests from the client'

@@ -26,13 +26,13 @@ const WARNINGS: Readonly<Record<Mistake, string>> = {
     'of them',
   result:
     'ws.push() or ws.stop() was called, but its result was not returned, so it had no effect. ' +
-    'Write `return ws.push(…)`, or call ws.send(…) or ws.close(…), which take effect at once',
+    'Write `return ws.push(…)`, or call ws.send(…) or ws.close(…), which act immediately',
   waiting:
-    'a callback has run for 5 s, and messages of its client wait for its end. If it awaits one ' +
-    'of them, it never ends: ask with `await ws.ask(…)`. Move slow work into a ws.run(…) task',
+    'a callback has run for 5 s while messages from its client are queued. If it awaits one of ' +
+    'them, it is deadlocked: use `await ws.ask(…)` instead. Move slow work into a ws.run(…) task',
   tasks:
-    'messages of a client have waited for 5 s, because `maxTasks` tasks run and none has ended. ' +
-    'If tasks await these messages, they never end: ask with `await ws.ask(…)`, or raise `maxTasks`'
+    'messages from a client have waited for 5 s because `maxTasks` tasks are running. If the ' +
+    'tasks await these messages, they are deadlocked: use `await ws.ask(…)` or raise `maxTasks`'
 }
 
 /** Logs a warning about a mistake in a handler, once per route. */
