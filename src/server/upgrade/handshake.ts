@@ -146,8 +146,9 @@ function selectSubprotocol (
 }
 
 /**
- * Matches Safari 15.0 to 15.3, and all browsers on iOS 15.0 to 15.3. They offer permessage-deflate
- * and fail on `client_no_context_takeover` (https://github.com/uNetworking/uWebSockets/issues/1347).
+ * Matches Safari 15.0 to 15.3, and all browsers on iOS 15.0 to 15.3. They offer permessage-deflate,
+ * but fail on `client_no_context_takeover`. See
+ * https://github.com/uNetworking/uWebSockets/issues/1347.
  */
 const BROKEN_DEFLATE = /\bOS 15_[0-3](?!\d)|\bVersion\/15\.[0-3](?!\d)/
 

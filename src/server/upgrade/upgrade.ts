@@ -90,7 +90,9 @@ export class Upgrade implements TurnTask {
     // Any response but the 101 closes the socket, and this makes Node send `Connection: close`.
     // Setting that header directly would slow every upgrade by 3%, since the 101 reads it back.
     response.shouldKeepAlive = false
-    response.once('finish', () => { if (!this.#isOver) this.#closeAfterRejection(response.statusCode) })
+    response.once('finish', () => {
+      if (!this.#isOver) this.#closeAfterRejection(response.statusCode)
+    })
   }
 
   /** Marks the next response as the 101. Called when the request reaches the route's handler. */
@@ -114,8 +116,7 @@ export class Upgrade implements TurnTask {
   takeAgreement (reply: FastifyReply): Agreement | undefined {
     const agreement = this.#agreement
     this.#agreement = undefined
-    // A hook that wrote to `reply.raw` has changed the status, but the caller must still find out
-    // that the handshake was cut short.
+    // A hook that wrote to `reply.raw` has changed the status too. The caller handles that case.
     return reply.statusCode === 101 || reply.raw.headersSent ? agreement : undefined
   }
 
