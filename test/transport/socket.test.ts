@@ -5,7 +5,7 @@ import t from 'tap'
 import {
   binary, closeFrame, frame, handshake, openRaw, RawClient, text, wire
 } from '../helpers/raw.ts'
-import { echo, startRoute, type Teardown } from '../helpers/server.ts'
+import { echo, startRoute, type Teardown, type TestServer } from '../helpers/server.ts'
 import { turns, until } from '../helpers/until.ts'
 import type { TerminateReason } from '../../src/index.ts'
 
@@ -54,18 +54,21 @@ void t.test('clients of injectWS get all answers in order', async (t) => {
   }))
 })
 
+/** Connects through an in-memory stream, which delivers data synchronously during `write`. */
+async function openInMemory (t: Teardown, { app }: TestServer): Promise<RawClient> {
+  const [clientSide, serverSide] = duplexPair()
+  const client = new RawClient(clientSide as never)
+  app.server.emit('connection', serverSide)
+  client.write(handshake('/'))
+  await until(() => client.size > 0, 'the 101 arrives')
+  t.teardown(() => clientSide.destroy())
+  return client
+}
+
 void t.test('streams that deliver within write() stay apart', async (t) => {
   const server = await startRoute(t, echo)
-  const open = async (): Promise<RawClient> => {
-    const [side, other] = duplexPair()
-    const client = new RawClient(side as never)
-    server.app.server.emit('connection', other)
-    client.write(handshake('/'))
-    await until(() => client.size > 0, 'no 101')
-    t.teardown(() => side.destroy())
-    return client
-  }
-  const [a, b] = [await open(), await open()]
+  const a = await openInMemory(t, server)
+  const b = await openInMemory(t, server)
   let left = 3
   a.socket.on('data', () => {
     if (left-- > 0) a.write(Buffer.concat([text('secret'), frame(9, 'p'), text('of a')]))
@@ -77,6 +80,18 @@ void t.test('streams that deliver within write() stay apart', async (t) => {
   t.equal(wire(a)[0], 'text one')
   const expected = ['pong p', 'text of a', 'text secret'].flatMap((one) => [one, one, one])
   t.strictSame(wire(a).slice(1).toSorted(), expected)
+})
+
+void t.test('a synchronous stream cannot interleave a response with a large frame', async (t) => {
+  const server = await startRoute(t, { ...echo, init: (_args, ws) => ws.subscribe('all') })
+  const client = await openInMemory(t, server)
+  await turns()
+  const large = 'x'.repeat(200_000)
+  client.socket.once('data', () => client.write(text('meanwhile')))
+  server.app.websock.broadcast('all', large)
+  await turns()
+  t.ok(wire(client)[0] === `text ${large}`, 'the large frame is intact')
+  t.equal(wire(client)[1], 'text meanwhile')
 })
 
 void t.test('messages of every size arrive in order from one result', async (t) => {

@@ -15,6 +15,8 @@ import { MAX_BATCH_BYTES, type BatchWriter } from './write-batcher.ts'
 /** The limit on unsent pongs. As in ws, it allows 128 KiB of maximum-size pongs. */
 const MAX_UNREAD_PONGS = 1024
 
+type WriteCallback = (error?: Error | null) => void
+
 /**
  * Orders everything that one connection sends, and applies backpressure.
  *
@@ -60,7 +62,7 @@ export class SendQueue implements BatchWriter, TickTask {
   /** The number of incomplete writes that were queued behind other writes. */
   #pendingWrites = 0
   #unreadPongs = 0
-  #writeCallback: ((error?: Error | null) => void) | undefined
+  #writeCallback: WriteCallback | undefined
   #drainWaiters: Array<(drained: boolean) => void> | undefined
 
   constructor (socket: Duplex, owner: SendQueueOwner, deflate: Deflate | undefined) {
@@ -266,13 +268,25 @@ export class SendQueue implements BatchWriter, TickTask {
     this.bytesSent += bytes.length
     this.#owner.telemetry.bytesSent += bytes.length
     const callback = this.#trackWrite()
-    // Only a `net.Socket` reports progress within a write, so other streams get smaller chunks.
+    if (bytes.length <= MAX_BATCH_BYTES || this.socket instanceof Socket) {
+      this.socket.write(bytes, callback)
+    } else {
+      this.#writeInChunks(bytes, callback)
+    }
+  }
+
+  /** Splits a large write, because only a `net.Socket` reports progress within one write. */
+  #writeInChunks (bytes: Uint8Array, callback: WriteCallback | undefined): void {
+    // Queue all chunks before the first is delivered. An in-memory stream may run a handler during
+    // `write`, whose response would otherwise land in the middle of the frame.
+    this.socket.cork()
     let rest = bytes
-    while (rest.length > MAX_BATCH_BYTES && !(this.socket instanceof Socket)) {
+    while (rest.length > MAX_BATCH_BYTES) {
       this.socket.write(rest.subarray(0, MAX_BATCH_BYTES))
       rest = rest.subarray(MAX_BATCH_BYTES)
     }
     this.socket.write(rest, callback)
+    this.socket.uncork()
   }
 
   /**
@@ -437,7 +451,7 @@ export class SendQueue implements BatchWriter, TickTask {
    * Counts a write that will be queued, and returns its callback. A write to an idle socket usually
    * completes immediately, so it gets no callback unless `always` is set.
    */
-  #trackWrite (always = false): ((error?: Error | null) => void) | undefined {
+  #trackWrite (always = false): WriteCallback | undefined {
     if (!always && this.socket.writableLength === 0) return undefined
     this.#pendingWrites++
     return (this.#writeCallback ??= (error) => {
