@@ -58,7 +58,7 @@ export function isOriginAllowed (
 /** Says why an origin was rejected. The result follows "`checkOrigin`" in the error message. */
 export function explainRejection (check: CheckOrigin, { hostname }: FastifyRequest): string {
   if (typeof check === 'function') return 'did not return true for it'
-  if (check !== true) return 'does not list it'
+  if (check !== true) return 'does not list it. Add the origin to that array to allow it'
   return `is true, and the host of this request is ${hostname.slice(0, 200)}. List the origin ` +
     'there, or let the proxy pass on the host'
 }
