@@ -8,7 +8,7 @@ import type { Case } from './case.ts'
 import { max, type Load, type Ports, type ServerKind, type ServerReport } from './server.ts'
 import { runSuite, type Result, type Target } from './suite.ts'
 
-export interface Witness {
+export interface BystanderReport {
   readonly sent: number
   readonly echoed: number
   readonly closed?: string
@@ -17,49 +17,49 @@ export interface Witness {
 export interface Report {
   readonly results: readonly Result[]
   readonly seconds: number
-  readonly bystander: Witness
-  /** For a server that was started here: its largest load, and the sockets left. */
+  readonly bystander: BystanderReport
+  /** Only for a server that this process started: its peak load, and its leftover sockets. */
   readonly server?: Load & { readonly sockets: number }
 }
 
 type OnResult = (result: Result, one: Case) => void
 
 const HOST = '127.0.0.1'
-/** A bound against hanging: closeTimeoutMs, and much more. */
-const PATIENCE_MS = 30_000
+/** Keeps a failing run from hanging. It is far above `closeTimeoutMs`. */
+const HANG_TIMEOUT_MS = 30_000
 
-/** Runs the cases against a server of that kind, started for it. */
+/** Starts a server of this kind in a child process, and runs the cases against it. */
 export async function attackChild (
   kind: ServerKind, cases: readonly Case[], onResult: OnResult
 ): Promise<Report> {
-  // Without the variables of a test runner. By default V8 leaves three times 16 MiB of garbage
-  // uncollected. With 2 MiB, and one arena of glibc, RSS shows the memory that peers make a server
-  // keep.
+  // The child gets none of the test runner's environment variables. By default V8 leaves up to 48
+  // MiB of garbage uncollected. With 2 MiB semi-spaces and one glibc arena, RSS reflects the memory
+  // that the server really retains.
   const server = new ServerProcess(fork(join(__dirname, 'server.js'), [kind], {
     env: { PATH: process.env['PATH'], MALLOC_ARENA_MAX: '1' },
     execArgv: ['--expose-gc', '--max-semi-space-size=2']
   }))
   const ports = await server.next<Ports>('ready')
-  let most: Load = { rss: 0, external: 0, heapUsed: 0, busyMs: 0 }
+  let peak: Load = { rss: 0, external: 0, heapUsed: 0, busyMs: 0 }
   const ask = async (): Promise<ServerReport> => {
     const report = await server.ask<ServerReport>('report')
-    most = max(most, report.load)
+    peak = max(peak, report.load)
     return report
   }
   const report = await attack({
     locate: (endpoint) =>
       ({ host: HOST, port: ports[endpoint], path: '/', deflate: endpoint === 'deflate' }),
-    weigh: async () => (await ask()).load.rss / 1024 / 1024
+    measureGrowth: async () => (await ask()).load.rss / 1024 / 1024
   }, cases, onResult)
   // The sockets of all cases must be gone.
-  const deadline = performance.now() + PATIENCE_MS
+  const deadline = performance.now() + HANG_TIMEOUT_MS
   let { sockets } = await ask()
   while (sockets > 0 && performance.now() < deadline) {
     await later(50)
     ;({ sockets } = await ask())
   }
   server.child.disconnect()
-  return { ...report, server: { ...most, sockets } }
+  return { ...report, server: { ...peak, sockets } }
 }
 
 /** Runs the cases against the server at a URL. */
@@ -77,15 +77,18 @@ async function attack (
   target: Target, cases: readonly Case[], onResult: OnResult
 ): Promise<Report> {
   const { host, port, path } = target.locate('echo')
-  const leave = await standBy(`ws://${host}:${port}${path}`)
+  const leave = await runBystander(`ws://${host}:${port}${path}`)
   const since = performance.now()
   const results = await runSuite(cases, target, onResult)
   const seconds = (performance.now() - since) / 1000
   return { results, seconds, bystander: await leave() }
 }
 
-/** A well-behaved peer sends a message every 20 ms, and counts the echoes. */
-async function standBy (url: string): Promise<() => Promise<Witness>> {
+/**
+ * Connects a well-behaved client that sends a message every 20 ms and counts the echoes. Returns a
+ * function that stops it and reports.
+ */
+async function runBystander (url: string): Promise<() => Promise<BystanderReport>> {
   const socket = new WebSocket(url)
   let [sent, echoed] = [0, 0]
   let closed: string | undefined
@@ -95,7 +98,7 @@ async function standBy (url: string): Promise<() => Promise<Witness>> {
   const timer = setInterval(() => socket.send(`bystander ${sent++}`), 20)
   return async () => {
     clearInterval(timer)
-    const deadline = performance.now() + PATIENCE_MS
+    const deadline = performance.now() + HANG_TIMEOUT_MS
     const isWaiting = (): boolean =>
       echoed < sent && closed === undefined && performance.now() < deadline
     while (isWaiting()) await later(10)

@@ -17,13 +17,16 @@ export function text (payload: string | Uint8Array, options?: FrameOptions): Buf
   return frame(TEXT, payload, options)
 }
 
+/** Filler bytes. */
 export const xs = (length: number): Buffer => Buffer.alloc(length, 'x')
 
+/** Joins frames so that they are sent in one write. */
 export const packet = (...frames: Uint8Array[]): Buffer => Buffer.concat(frames)
 
-/** The first frame of a message, and one of its others. */
+/** The first fragment of a message. */
 export const begun = (payload: string | Uint8Array, opcode = TEXT): Buffer =>
   frame(opcode, payload, { fin: false })
+/** A continuation fragment. */
 export const part = (payload: string | Uint8Array, fin = false): Buffer =>
   frame(CONTINUATION, payload, { fin })
 

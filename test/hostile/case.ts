@@ -1,8 +1,13 @@
 import type { Peer, Step } from './peer.ts'
 
 /**
- * The endpoint of a case. `echo`: default limits; `deflate`: with permessage-deflate; `hasty`: time
- * limits of half a second; `slow`: a hook that takes 200 ms; `stuck`: a hook that never answers.
+ * The server configuration that a case runs against.
+ *
+ * - `echo`: the default limits.
+ * - `deflate`: with permessage-deflate.
+ * - `hasty`: timeouts of 500 ms.
+ * - `slow`: with a hook that takes 200 ms.
+ * - `stuck`: with a hook that never finishes.
  */
 export type Endpoint = 'echo' | 'deflate' | 'hasty' | 'slow' | 'stuck'
 
@@ -14,25 +19,25 @@ interface Options {
   /** True for a heavy case: no other case runs at the same time. */
   readonly alone?: true
   readonly habit?: Peer['habit']
-  /** The most that the memory (RSS) of the server may grow, if the server reports it. */
+  /** The limit on the growth of the server's RSS, if the server reports it. */
   readonly serverGrowsBelowMib?: number
 }
 
 export interface Case extends Options {
   readonly name: string
   readonly send: readonly Step[]
-  /** What each peer must receive, as `Peer.received` says it. `…` stands for anything. */
+  /** The expected value of `Peer.received` for each peer. `…` is a wildcard. */
   readonly expected: string
-  /** Section of an RFC, or the reason. */
+  /** The RFC section or other reason for the expectation. */
   readonly why: string
 }
 
-/** Expected of a peer that connects afterwards. */
+/** As an expectation, means that a new peer is served normally after the case. */
 export const SERVED = 'the next peer is served'
 
 type Row = readonly [name: string, send: Step | readonly Step[], why: string, options?: Options]
 
-/** Builds cases from rows that stand below what their peers must receive. */
+/** Builds cases from a table whose keys are the expected results. */
 export function cases (
   rows: Readonly<Record<string, readonly Row[]>>, common: Options & { first?: Step } = {}
 ): Case[] {

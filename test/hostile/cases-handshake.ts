@@ -13,7 +13,7 @@ const GOOD =
 const withKey = (key: string): Step => ask({ 'Sec-WebSocket-Key': key })
 const withVersion = (...versions: string[]): Step => ask({ 'Sec-WebSocket-Version': versions })
 const EXTENSIONS = 'Sec-WebSocket-Extensions'
-/** The handshake, and frames behind it in its packet. */
+/** Sends the handshake and these frames in one packet. */
 const behind = (...frames: Uint8Array[]): Step => ask({}, undefined, packet(...frames))
 const withHeader = (line: string): string => `GET PATH HTTP/1.1\r\n${GOOD}${line}\r\n${END}`
 
@@ -36,7 +36,7 @@ const good = cases({
   ]
 })
 
-/** They are answered before the 101, and their connection is closed. */
+/** Requests that must be rejected with an HTTP error, after which the socket is closed. */
 export const refusals: readonly Case[] = cases({
   '400, TCP ends': [
     ['no Host', ask({ Host: undefined }), 'RFC 6455 §4.2.1, 2'],

@@ -4,7 +4,7 @@ import {
 import { cases } from './case.ts'
 import { open } from './peer.ts'
 
-/** Bytes that are no text (RFC 3629 §3 and §4). */
+/** Invalid UTF-8 sequences (RFC 3629 §3 and §4). */
 const INVALID = Object.entries({
   'a lone continuation byte': ['80', 'bf', '61 80 bf', 'e2 82 ac ac'],
   'an overlong form': ['c0 80', 'c1 bf', 'e0 80 af', 'e0 9f bf', 'f0 80 80 80', 'f0 8f bf bf'],

@@ -8,10 +8,10 @@ import { GROUPS } from './suite.ts'
 
 const root = resolve(__dirname, '../..')
 const MIB = 1024 * 1024
-/** The longest time that the server may compute without reading, in its own time. */
-const MOST_BUSY_MS = 3000
+/** The most CPU time that the server may use without returning to the event loop. */
+const MAX_BUSY_MS = 3000
 
-const TITLE = 'hostile peers get the expected answers, and other connections are served'
+const TITLE = 'hostile peers receive the expected responses while other clients are served'
 
 void t.test(TITLE, { timeout: 280_000 }, async (t) => {
   const { results, bystander, server, seconds } = await run()
@@ -32,13 +32,13 @@ void t.test(TITLE, { timeout: 280_000 }, async (t) => {
   const { rss = NaN, external = NaN, busyMs = NaN, sockets } = server ?? {}
   t.ok(rss < 64 * MIB, `the server's memory grows by ${(rss / MIB).toFixed(1)} MiB at most`)
   t.ok(external < 64 * MIB, `and outside of the heap by ${(external / MIB).toFixed(1)} MiB`)
-  t.ok(busyMs < MOST_BUSY_MS, `it computes for ${busyMs.toFixed(0)} ms at most before it reads on`)
+  t.ok(busyMs < MAX_BUSY_MS, `it computes for ${busyMs.toFixed(0)} ms at most before it reads on`)
   t.equal(sockets, 0, 'no socket is left')
 })
 
 /** Does the same as `npm run test:hostile`, without the build of the library. */
 async function run (): Promise<Report> {
-  // Without the variables of tap, which would trace the processes and use memory of the server.
+  // Omit tap's environment variables, which would instrument the server and inflate its memory.
   const options = { cwd: root, env: { PATH: process.env['PATH'] }, maxBuffer: 16 * MIB }
   await build({
     absWorkingDir: root,

@@ -15,17 +15,17 @@ export interface Address {
   readonly deflate: boolean
 }
 
-/** Bytes, text in which PATH is replaced by the path of the endpoint, or a function of the peer. */
+/** Bytes to send, a string to send with PATH replaced by the endpoint's path, or an action. */
 export type Step = string | Uint8Array | ((peer: Peer) => unknown)
 
 /** The server does not support what the case needs. */
 export class NotSupported extends Error {}
 
-/** A bound against hanging: how long a server may take for anything. */
-const PATIENCE_MS = 20_000
+/** Keeps a failing case from hanging. */
+const HANG_TIMEOUT_MS = 20_000
 const TAIL = Buffer.from([0, 0, 0xff, 0xff])
 
-/** A client that performs steps, byte for byte, and says what it receives. */
+/** A raw client that performs scripted steps, and summarizes what it receives. */
 export class Peer {
   readonly client: RawClient
   echoes = 0
@@ -38,7 +38,7 @@ export class Peer {
   #read = 0
   #trickle: NodeJS.Timeout | undefined
 
-  /** `stubborn`: never answers a close frame. `holds`: keeps its side of TCP open. */
+  /** A `stubborn` peer never responds to a close frame. One that `holds` never sends a FIN. */
   constructor (readonly address: Address, readonly habit?: 'stubborn' | 'holds') {
     const { host, port } = address
     this.client = new RawClient(
@@ -75,9 +75,9 @@ export class Peer {
     await Promise.race([once(this.socket, 'drain', { signal }).catch(() => {}), this.client.ended])
   }
 
-  /** Resolves when `condition` is true, and when TCP or the time ends before. */
+  /** Resolves when `condition` is true, the socket closes, or the timeout expires. */
   async until (condition: () => boolean): Promise<void> {
-    const signal = AbortSignal.timeout(PATIENCE_MS)
+    const signal = AbortSignal.timeout(HANG_TIMEOUT_MS)
     while (!condition() && !this.socket.closed && !signal.aborted) {
       await Promise.race([once(this.socket, 'data', { signal }).catch(() => {}), this.client.ended])
     }
@@ -88,7 +88,7 @@ export class Peer {
     this.socket.destroy()
   }
 
-  /** What has arrived, in words: `echo "hello", a pong, close 1000, TCP ends`. */
+  /** A summary of what has arrived, such as `echo "hello", a pong, close 1000, TCP ends`. */
   get received (): string {
     const { client } = this
     const http = client.head === '' ? client.text : client.head
@@ -120,17 +120,17 @@ export class Peer {
       const data = compressed ? inflate(payload) : payload
       this.echoes++
       this.#echoedBytes += data.length
-      if (this.echoes <= 3) this.#echoed.push(inWords(data, opcode === 1))
+      if (this.echoes <= 3) this.#echoed.push(describeMessage(data, opcode === 1))
     }
   }
 }
 
-/** RFC 7692 §7.2.2. The server was asked to keep no window from message to message. */
+/** Decompresses a message (RFC 7692 §7.2.2). The handshake asked for no context takeover. */
 function inflate (payload: Buffer): Buffer {
   return inflateRawSync(Buffer.concat([payload, TAIL]), { finishFlush: constants.Z_SYNC_FLUSH })
 }
 
-function inWords (data: Buffer, text: boolean): string {
+function describeMessage (data: Buffer, text: boolean): string {
   if (data.length > 24) return `(${data.length} bytes)`
   return text ? data.toString() : `0x${data.toString('hex')}`
 }
@@ -148,7 +148,7 @@ export function handshake (headers: Headers = {}, line?: string): (peer: Peer) =
   }
 }
 
-/** Sends the head of an upgrade, and bytes right behind it in the same packet. */
+/** Sends an upgrade request, followed by `behind` in the same packet. */
 export function ask (headers?: Headers, line?: string, behind: Uint8Array = Buffer.alloc(0)): Step {
   return (peer) =>
     peer.write(Buffer.concat([Buffer.from(handshake(headers, line)(peer), 'latin1'), behind]))
@@ -176,6 +176,7 @@ export function flood (bytes: Uint8Array, repeat: number): Step {
   }
 }
 
+/** Sends one byte per event loop turn. */
 export function drip (bytes: Uint8Array | ((peer: Peer) => string)): Step {
   return async (peer) => {
     for (const byte of Buffer.from(typeof bytes === 'function' ? bytes(peer) : bytes)) {

@@ -9,13 +9,12 @@ import { LONG } from '../helpers/scale.ts'
 import { startServer, type Teardown, type TestServer } from '../helpers/server.ts'
 import { until, watchProcess } from '../helpers/until.ts'
 
-// FUZZ_INPUTS=200000 takes ten times as long as the long run. FUZZ_TRIAL=1234 begins with trial
-// 1234.
+// `FUZZ_INPUTS=200000` sets the number of trials. `FUZZ_TRIAL=1234` starts at trial 1234.
 const INPUTS = Number(process.env.FUZZ_INPUTS ?? (LONG ? 20_000 : 500))
 const FIRST = Number(process.env.FUZZ_TRIAL ?? 0)
-const AT_ONCE = 64
+const CONCURRENCY = 64
 
-/** The answers to expect. `none`: the client ended TCP within its request. */
+/** The acceptable status codes. `none` means that the client disconnected mid-request. */
 const KNOWN = new Set([
   '101', '100', '200', '400', '403', '404', '405', '417', '426', '431', 'none'
 ])
@@ -49,7 +48,7 @@ async function startTarget (t: Test): Promise<TestServer & { calls: Map<string, 
   return { ...server, calls }
 }
 
-/** A handshake with faults, or a valid one with random frames behind it. */
+/** Builds a mutated handshake, or a valid one followed by mutated frames. */
 function build (random: Random): Buffer {
   return random(3) === 0
     ? mutateHandshake(random)
@@ -80,7 +79,7 @@ async function attack (t: Teardown, port: number, random: Random): Promise<strin
   return close && close.payload.length > 1 ? `${close.payload.readUInt16BE()}` : status
 }
 
-async function standBy (bystander: Client, isOver: () => boolean): Promise<void> {
+async function runBystander (bystander: Client, isOver: () => boolean): Promise<void> {
   for (let n = 0; !isOver(); n++) {
     bystander.send(`${n}`)
     const data = await bystander.next()
@@ -89,13 +88,13 @@ async function standBy (bystander: Client, isOver: () => boolean): Promise<void>
   }
 }
 
-void t.test('random bytes end their own connection at most, and others are served', async (t) => {
+void t.test('random bytes affect only their own connection', async (t) => {
   const faults = watchProcess(t, 'unhandledRejection', 'uncaughtExceptionMonitor')
   const { app, port, url, calls } = await startTarget(t)
   const bystander = await connect(t, url('/'))
   const answers: Record<string, number> = {}
   let next = FIRST
-  let working = AT_ONCE
+  let working = CONCURRENCY
   const work = async (): Promise<void> => {
     while (next < FIRST + INPUTS) {
       const n = next++
@@ -110,7 +109,7 @@ void t.test('random bytes end their own connection at most, and others are serve
     working--
   }
   await Promise.all([
-    standBy(bystander, () => working === 0), ...Array.from({ length: AT_ONCE }, work)
+    runBystander(bystander, () => working === 0), ...Array.from({ length: CONCURRENCY }, work)
   ])
   await until(() => app.websock.connections.size === 1, 'the bystander is the only one left')
   await until(async () => await new Promise((resolve) =>
@@ -118,10 +117,10 @@ void t.test('random bytes end their own connection at most, and others are serve
   t.equal(await bystander.ask('last'), 'last')
   await app.close()
   t.equal((await bystander.closed).code, 1012)
-  t.strictSame([...new Set([...calls.values()].map(String))], ['init,terminate'], 'the life of each')
+  t.strictSame([...new Set([...calls.values()].map(String))], ['init,terminate'], 'callbacks')
   t.strictSame(faults, [])
   const kinds = ['101', '400', '403', '404', '426', '1002', '1007', '1009']
-  t.strictSame(kinds.filter((one) => !answers[one]), [], 'each kind of refusal occurred')
+  t.strictSame(kinds.filter((one) => !answers[one]), [], 'each kind of rejection occurred')
   t.equal(answers['1011'], undefined, 'the handler did not fail')
   t.comment(`seed ${FUZZ_SEED}: ${INPUTS} inputs, answers ${JSON.stringify(answers)}`)
 })

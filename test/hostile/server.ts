@@ -5,10 +5,10 @@ import Fastify, { type FastifyPluginCallback, type RouteShorthandOptions } from 
 import { WebSocketServer, type WebSocket } from 'ws'
 import { ENDPOINTS, type Endpoint } from './case.ts'
 
-/** The kind of the echo server under attack, which has its own process. */
+/** Which implementation runs the echo server, in a process of its own. */
 export type ServerKind = 'ours' | 'ws' | 'fastify-websocket'
 
-/** The largest growth over the start, in bytes, and the longest time that a turn has computed. */
+/** The peak memory growth since startup in bytes, and the longest busy period in CPU time. */
 export interface Load {
   readonly rss: number
   readonly external: number
@@ -16,12 +16,13 @@ export interface Load {
   readonly busyMs: number
 }
 
-/** What the parent gets at the start, and on request: the largest load since the last request. */
+/** Sent to the parent process at startup. */
 export type Ports = Readonly<Record<Endpoint, number>>
+/** Sent to the parent process on request. `load` is the peak since the previous request. */
 export interface ServerReport { readonly load: Load, readonly sockets: number }
 
-const HASTE_MS = 500
-const GARBAGE = 32 * 1024 * 1024
+const SHORT_TIMEOUT_MS = 500
+const GC_THRESHOLD_BYTES = 32 * 1024 * 1024
 
 const HOOKS: Partial<Record<Endpoint, (done: () => void) => void>> = {
   slow: (done) => { setTimeout(done, 200) },
@@ -30,13 +31,17 @@ const HOOKS: Partial<Record<Endpoint, (done: () => void) => void>> = {
 
 const OPTIONS: Partial<Record<Endpoint, object>> = {
   deflate: { compress: true },
-  hasty: { heartbeatIntervalMs: HASTE_MS, heartbeatTimeoutMs: HASTE_MS, closeTimeoutMs: HASTE_MS },
-  stuck: { upgradeTimeoutMs: HASTE_MS, closeTimeoutMs: HASTE_MS }
+  hasty: {
+    heartbeatIntervalMs: SHORT_TIMEOUT_MS,
+    heartbeatTimeoutMs: SHORT_TIMEOUT_MS,
+    closeTimeoutMs: SHORT_TIMEOUT_MS
+  },
+  stuck: { upgradeTimeoutMs: SHORT_TIMEOUT_MS, closeTimeoutMs: SHORT_TIMEOUT_MS }
 }
 
 const STARTS: Readonly<Record<ServerKind, (endpoint: Endpoint) => Promise<Server>>> = {
   ours: (endpoint) => {
-    // Without its types: those of dist and those of src cannot be in one program.
+    // Loaded untyped, because the types of dist and src cannot be in one program.
     const websock = require('fastify-websock') as FastifyPluginCallback<object>
     const websocketHandler = {
       handleIn: (message: unknown, _state: unknown, ws: { push: (message: unknown) => unknown }) =>
@@ -90,9 +95,9 @@ export function max (a: Load, b: Load): Load {
   return Object.fromEntries(names.map((name) => [name, Math.max(a[name], b[name])])) as never
 }
 
-/** The growth after a collection: what peers make the server keep, without garbage. */
+/** Measures memory growth, collecting garbage first if there may be a lot of it. */
 function growth (start: NodeJS.MemoryUsage, busyMs: number): Load {
-  if (process.memoryUsage.rss() - start.rss > GARBAGE) globalThis.gc?.()
+  if (process.memoryUsage.rss() - start.rss > GC_THRESHOLD_BYTES) globalThis.gc?.()
   const now = process.memoryUsage()
   const grown = Object.fromEntries(GROWING.map((name) => [name, now[name] - start[name]]))
   return { ...grown, busyMs } as never

@@ -22,6 +22,7 @@ export interface Result {
   readonly received: string
   /** The time from the last step until everything had arrived. */
   readonly ms: number
+  /** Set if the case failed: what was expected instead. */
   readonly wrong?: string
   readonly skipped?: true
 }
@@ -29,12 +30,12 @@ export interface Result {
 export interface Target {
   readonly locate: (endpoint: Endpoint) => Address
   /** The largest growth of the server's memory, in MiB, since the last call. */
-  readonly weigh?: () => Promise<number>
+  readonly measureGrowth?: () => Promise<number>
 }
 
-const AT_ONCE = 12
+const CONCURRENCY = 12
 
-/** Runs all cases, the light ones side by side. `onResult` gets the results in their order. */
+/** Runs light cases concurrently, then heavy ones alone. `onResult` is called in case order. */
 export async function runSuite (
   cases: readonly Case[], target: Target, onResult: (result: Result, one: Case) => void
 ): Promise<Result[]> {
@@ -47,16 +48,16 @@ export async function runSuite (
     }
   }
   const light = [...cases.keys()].filter((i) => cases[i]?.alone !== true)
-  await Promise.all(Array.from({ length: AT_ONCE }, async () => {
+  await Promise.all(Array.from({ length: CONCURRENCY }, async () => {
     for (let i = light.shift(); i !== undefined; i = light.shift()) await run(i)
   }))
   for (const [i, one] of cases.entries()) if (one.alone === true) await run(i)
   return results as Result[]
 }
 
-async function runCase (one: Case, { locate, weigh }: Target): Promise<Result> {
-  const { name, expected, serverGrowsBelowMib: mostMib } = one
-  if (mostMib !== undefined) await weigh?.()
+async function runCase (one: Case, { locate, measureGrowth }: Target): Promise<Result> {
+  const { name, expected, serverGrowsBelowMib: maxMib } = one
+  if (maxMib !== undefined) await measureGrowth?.()
   const address = locate(one.to ?? 'echo')
   const peers = Array.from({ length: one.peers ?? 1 }, () => new Peer(address, one.habit))
   try {
@@ -67,10 +68,10 @@ async function runCase (one: Case, { locate, weigh }: Target): Promise<Result> {
     const served = expected === SERVED && [await describeNext(locate('echo'))]
     const received = new Set(served || peers.map((peer) => peer.received))
     const wrong = [...received].every((each) => isExpected(each, expected)) ? [] : [expected]
-    if (mostMib !== undefined && weigh !== undefined) {
-      const grown = await weigh()
+    if (maxMib !== undefined && measureGrowth !== undefined) {
+      const grown = await measureGrowth()
       received.add(`the server at ${Math.round(grown)} MiB over its start`)
-      if (grown >= mostMib) wrong.push(`less than ${mostMib} MiB`)
+      if (grown >= maxMib) wrong.push(`less than ${maxMib} MiB`)
     }
     const result = { name, received: [...received].join(', '), ms }
     return wrong.length === 0 ? result : { ...result, wrong: wrong.join(', ') }

@@ -3,7 +3,7 @@ import { frames } from './cases-frames.ts'
 import { texts } from './cases-text.ts'
 import { open } from './peer.ts'
 
-/** Bytes behind the 101 with which a client breaks the protocol, and what must follow. */
+/** Bytes that violate the protocol, with the messages and close code that must result. */
 export interface Violation {
   readonly name: string
   readonly bytes: Buffer
@@ -14,7 +14,7 @@ export interface Violation {
 
 const CASES = [...frames, ...texts, ...deflates]
 
-/** The cases of the suite whose peers only send bytes that end their connection. */
+/** The cases that consist only of invalid bytes, for testing the parser without a socket. */
 export const VIOLATIONS: readonly Violation[] = CASES.flatMap((one) => {
   const { name, send: [first, ...bytes], expected, to, alone } = one
   const [, message, code] = /^(?:echo "(.*)", )?close (1\d\d\d), TCP ends$/.exec(expected) ?? []

@@ -30,14 +30,14 @@ type Server = Omit<TestServer, 'logs'>
 interface Neighbour {
   /** Registers the plugin. */
   readonly add: (app: App, t: Test) => unknown
-  /** Declares more routes than `/ws`, which echoes. */
+  /** Declares routes in addition to the echo route `/ws`. */
   readonly routes?: (app: App) => unknown
   /** Checks what the plugin does for an upgrade. */
   readonly check: (t: Test, server: Server) => Promise<void>
 }
 
 const spans = new InMemorySpanExporter()
-/** Whether autoload has declared its websocket route in the last order. */
+/** Whether autoload could declare its WebSocket route in the current test. */
 let isRoomDeclared = false
 
 const neighbours: Readonly<Record<string, Neighbour>> = {
@@ -74,8 +74,8 @@ const neighbours: Readonly<Record<string, Neighbour>> = {
       await app.register(session, { secret, cookie: { secure: false } })
     },
     routes: (app) => app.get('/session', {
-      preHandler: async (request) => { count(request) },
-      websocketHandler: { init: ({ request }, ws) => ws.push(`visit ${count(request, 0)}`) }
+      preHandler: async (request) => { countVisits(request) },
+      websocketHandler: { init: ({ request }, ws) => ws.push(`visit ${countVisits(request, 0)}`) }
     }),
     async check (t, server) {
       const first = await connect(t, server.url('/session'))
@@ -146,7 +146,7 @@ const neighbours: Readonly<Record<string, Neighbour>> = {
   },
   '@fastify/autoload': {
     async add (app, t) {
-      // Registered first, autoload loads its routes before this plugin is there.
+      // If autoload is registered first, it loads its routes before this plugin exists.
       isRoomDeclared = app.hasDecorator('websock')
       const index = `module.exports = async (app) => {
         if (!app.hasDecorator('websock')) return
@@ -192,7 +192,7 @@ const neighbours: Readonly<Record<string, Neighbour>> = {
 }
 
 /** Adds `by` visits to a session. Returns the number of its visits. */
-function count (request: FastifyRequest, by = 1): number {
+function countVisits (request: FastifyRequest, by = 1): number {
   const visits = (request.session.get('visits' as never) as number | undefined ?? 0) + by
   request.session.set('visits' as never, visits as never)
   return visits
@@ -210,7 +210,8 @@ async function start (t: Test, { add, routes }: Neighbour, isFirst: boolean): Pr
 
 for (const [name, neighbour] of Object.entries(neighbours)) {
   for (const isFirst of [false, true]) {
-    void t.test(`${name}, registered ${isFirst ? 'before' : 'after'} this plugin`, async (t) => {
+    const order = isFirst ? 'before' : 'after'
+    void t.test(`works with ${name}, registered ${order} this plugin`, async (t) => {
       const server = await start(t, neighbour, isFirst)
       t.equal(await ask(t, server.url('/ws'), 'hi'), 'echo hi')
       await neighbour.check(t, server)

@@ -18,17 +18,14 @@ import {
 
 type Server = Omit<TestServer, 'logs'>
 
-/** An answer, and a promise that resolves when its connection has ended. */
+/** The response to a request, and a promise that resolves when its connection has closed. */
 interface Use { readonly answer: unknown, readonly closed: Promise<unknown> }
 
 interface Neighbour {
   readonly add: (app: App, t: Teardown) => unknown
   /** Opens a connection and sends a request. */
   readonly use: (t: Teardown, server: Server) => Promise<Use>
-  /**
-   * True for a plugin that registers routes of @fastify/websocket, or that plugin itself. It must
-   * be registered after this plugin.
-   */
+  /** Set for a plugin that depends on @fastify/websocket, and so must be registered after ours. */
   readonly onlyAfter?: true
 }
 
@@ -121,7 +118,7 @@ const neighbours: Readonly<Record<string, Neighbour>> = {
 for (const [name, { add, use, onlyAfter }] of Object.entries(neighbours)) {
   for (const isBefore of onlyAfter ? [false] : [true, false]) {
     const order = isBefore ? 'before' : 'after'
-    void t.test(`${name}, registered ${order} this plugin, works until app.close()`, async (t) => {
+    void t.test(`shares a server with ${name}, registered ${order} this plugin`, async (t) => {
       const { app, logs } = buildApp(t)
       if (isBefore) await add(app, t)
       await app.register(websock)
@@ -138,7 +135,7 @@ for (const [name, { add, use, onlyAfter }] of Object.entries(neighbours)) {
   }
 }
 
-void t.test('mercurius before this plugin is refused, for its @fastify/websocket', async (t) => {
+void t.test('registering mercurius first fails, because it adds @fastify/websocket', async (t) => {
   const { app } = buildApp(t)
   await neighbours['mercurius with subscriptions']?.add(app, t)
   const registered = async (): Promise<void> => { await app.register(websock) }

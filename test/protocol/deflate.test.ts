@@ -8,7 +8,7 @@ import { connect } from '../helpers/client.ts'
 import { closeFrame, connectRaw, handshake, text } from '../helpers/raw.ts'
 import { startRoute, startServer } from '../helpers/server.ts'
 
-void t.test('the first acceptable offer is accepted, as in RFC 7692', async (t) => {
+void t.test('negotiation picks the first acceptable offer (RFC 7692)', async (t) => {
   const accepted = 'permessage-deflate; server_no_context_takeover; client_no_context_takeover'
   const cases: Array<[offer: string, header: string | undefined, windowBits?: number]> = [
     ['permessage-deflate', accepted, 15],
@@ -37,24 +37,33 @@ void t.test('the first acceptable offer is accepted, as in RFC 7692', async (t) 
   for (const [offer, header, windowBits] of cases) {
     t.strictSame(negotiateDeflate(offer), header && { header, windowBits }, offer)
   }
+  t.equal(negotiateDeflate(undefined), undefined)
+})
+
+void t.test('negotiation reports a malformed header', async (t) => {
   for (const offer of [
     'permessage-deflate;', 'permessage-deflate; =', 'permessage-deflate; a="b', 'a b',
     'permessage-deflate; a="b c"', 'permessage-deflate=1'
   ]) t.equal(negotiateDeflate(offer), 'malformed', JSON.stringify(offer))
-  t.equal(negotiateDeflate(undefined), undefined)
 })
 
-void t.test('a message is inflated with each window, and refused over the limit', async (t) => {
+void t.test('a message survives compression with every window size', async (t) => {
   const text = Array.from({ length: 5000 }, (_none, i) => `${i}`).join()
   for (let windowBits = 9; windowBits <= 15; windowBits++) {
     const inflated = inflateMessage(deflateMessage(text, windowBits), text.length)
     t.equal(String(inflated), text, `${windowBits}`)
   }
-  t.equal(inflateMessage(deflateMessage(text, 15), text.length - 1), 'too big')
+})
+
+void t.test('inflating stops above the size limit', async (t) => {
+  t.equal(inflateMessage(deflateMessage('x'.repeat(20_000), 15), 19_999), 'too big')
+})
+
+void t.test('inflating rejects data that is not deflate', async (t) => {
   t.equal(inflateMessage(Buffer.from('no deflate'), 1000), 'invalid')
 })
 
-void t.test('nothing behind a final block is dropped', async (t) => {
+void t.test('data after a final deflate block is rejected, not dropped', async (t) => {
   const final = deflateRawSync('hello')
   const inflate = (...parts: Uint8Array[]): unknown => {
     const result = inflateMessage(Buffer.concat(parts), 1000)
@@ -66,7 +75,7 @@ void t.test('nothing behind a final block is dropped', async (t) => {
   t.equal(inflate(final, Buffer.from([1])), 'invalid')
 })
 
-void t.test('browsers with a broken permessage-deflate do not get it', async (t) => {
+void t.test('compression is not negotiated with Safari 15.0 to 15.3', async (t) => {
   const server = await startServer(t, (app) =>
     app.get('/', { websocketOptions: { compress: true }, websocketHandler: {} }))
   const webKit = 'AppleWebKit/605.1.15 (KHTML, like Gecko)'
@@ -85,7 +94,7 @@ void t.test('browsers with a broken permessage-deflate do not get it', async (t)
   }
 })
 
-void t.test('a client of ws exchanges messages with each of its offers', async (t) => {
+void t.test('a ws client exchanges compressed messages with each kind of offer', async (t) => {
   const server = await startServer(t, (app) => app.get('/', {
     websocketOptions: { compress: { threshold: 0 } },
     websocketHandler: { handleIn: (message, _state, ws) => ws.push(message) }
@@ -99,11 +108,15 @@ void t.test('a client of ws exchanges messages with each of its offers', async (
       t.equal(await client.ask(text), text)
     }
   }
+})
+
+void t.test('an unsupported offer is declined without failing the upgrade', async (t) => {
+  const server = await startRoute(t, {}, { compress: true })
   const raw = await connectRaw(t, server.port)
   raw.write(handshake('/', { 'Sec-WebSocket-Extensions': 'permessage-deflate; unheard_of' }))
   await raw.until(({ text }) => text.includes('\r\n\r\n'))
   t.equal(raw.status, 101)
-  t.notMatch(raw.text, /Sec-WebSocket-Extensions/i, 'an offer that cannot be met is declined')
+  t.notMatch(raw.text, /Sec-WebSocket-Extensions/i)
 })
 
 void t.test('only messages of at least `threshold` bytes are compressed', async (t) => {

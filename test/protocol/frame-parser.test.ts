@@ -80,7 +80,7 @@ const CALLS = [
   'close 4000 bye'
 ]
 
-void t.test('frames are parsed in the same way, however the stream is split', async (t) => {
+void t.test('parses the same frames however the stream is split into chunks', async (t) => {
   for (const size of [1, 2, 3, 5, 7, 13, 64, 100, STREAM.length]) {
     const chunks = Array.from({ length: Math.ceil(STREAM.length / size) }, (_none, i) =>
       STREAM.subarray(i * size, (i + 1) * size)
@@ -93,7 +93,7 @@ void t.test('frames are parsed in the same way, however the stream is split', as
   }
 })
 
-void t.test('each violation fails with its code, however it is split', async (t) => {
+void t.test('reports each violation with its close code, however it is split', async (t) => {
   for (const { name, bytes, deflates: inflates, messages, code } of VIOLATIONS) {
     const options = { inflates, maxMessageBytes: 1024 * 1024 }
     for (const cut of [0, 1, 7, bytes.length >> 1, bytes.length - 1]) {
@@ -104,14 +104,14 @@ void t.test('each violation fails with its code, however it is split', async (t)
   }
 })
 
-void t.test('a message may have 16 384 fragments, and no more', async (t) => {
+void t.test('limits a message to 16,384 fragments', async (t) => {
   const first = frame(1, 'a', { fin: false })
   const rest = Array.from({ length: 16_383 }, () => frame(0, '', { fin: false }))
   t.strictSame(parse([first, ...rest.slice(1), frame(0, 'z')]).calls, ['text az 2'])
   t.match(parse([first, ...rest, frame(0, 'z')]).calls, [/^fail 1008/])
 })
 
-void t.test('a compressed message may be a little longer than the limit', async (t) => {
+void t.test('a compressed payload may exceed the limit by the overhead of zlib', async (t) => {
   const announce = (length: bigint): readonly string[] =>
     parse([frame(2, '', { rsv: 4, length })], { inflates: true }).calls
   t.strictSame(announce(1010n), [])
@@ -141,7 +141,7 @@ void t.test('compressed messages are inflated, whole and in fragments', async (t
   ])
 })
 
-void t.test('each frame and byte is counted once, as soon as it arrives', async (t) => {
+void t.test('counts each frame once for the rate limit', async (t) => {
   const whole = parse([STREAM], { metered: true })
   const frames = 14
   t.equal(whole.counted.frames, frames)
@@ -152,6 +152,9 @@ void t.test('each frame and byte is counted once, as soon as it arrives', async 
       byByte.counted.bytes < whole.counted.bytes + frames * 14,
     'only bytes of headers may be counted twice'
   )
+})
+
+void t.test('counts the bytes of a partial frame once, as they arrive', async (t) => {
   const long = frame(2, Buffer.alloc(900), { lengthBits: 16 })
   const [half, rest] = [long.subarray(0, 500), long.subarray(500)]
   t.equal(parse([half], { metered: true }).counted.bytes, 500)
@@ -159,7 +162,7 @@ void t.test('each frame and byte is counted once, as soon as it arrives', async 
   t.equal(parse([half, Buffer.concat([rest, next])], { metered: true }).counted.bytes, 1000)
 })
 
-void t.test('a text longer than a string of V8 is too big, whatever the limit', async (t) => {
+void t.test('rejects text above the string limit of V8, whatever the option says', async (t) => {
   const header = (opcode: number): Buffer => {
     const bytes = Buffer.from([0x80 | opcode, 0xff, 0, 0, 0, 0, 0, 0, 0, 0])
     bytes.writeBigUInt64BE(540_000_000n, 2)
@@ -167,10 +170,10 @@ void t.test('a text longer than a string of V8 is too big, whatever the limit', 
   }
   const options = { maxMessageBytes: 2 ** 30 }
   t.match(parse([header(1)], options).calls, [/^fail 1009/])
-  t.strictSame(parse([header(2)], options).calls, [], 'bytes of that length are no problem')
+  t.strictSame(parse([header(2)], options).calls, [], 'a binary message may be that long')
 })
 
-/** Returns the position of the first byte with which no text can begin, or -1. */
+/** Returns the offset of the first byte that makes the text invalid UTF-8, or -1. */
 function firstInvalid (bytes: Buffer): number {
   const decoder = new TextDecoder('utf-8', { fatal: true })
   return bytes.findIndex((_byte, at) => {
@@ -183,37 +186,37 @@ function firstInvalid (bytes: Buffer): number {
   })
 }
 
-void t.test('an unfinished text is refused at its first invalid byte', async (t) => {
+void t.test('rejects partial text at its first invalid UTF-8 byte', async (t) => {
   const pieces = [
     'a', 'é', '€', '😀', '\ud7ff', '\ue000', '\uffff', '\u{10ffff}',
     [0x80], [0xbf], [0xc0], [0xc1], [0xc3], [0xe0], [0xe0, 0x9f], [0xe2, 0x82], [0xed],
     [0xed, 0xa0], [0xf0], [0xf0, 0x8f], [0xf0, 0x9f, 0x98], [0xf4], [0xf4, 0x90], [0xf5], [0xff]
   ].map((piece) => Buffer.from(piece as string))
-  let refused = 0
+  let rejected = 0
   for (let run = 0; run < 3000; run++) {
     const from = run % 2 === 0 ? pieces : pieces.slice(0, 8)
     const text = Buffer.concat(Array.from({ length: 6 }, () => pick(random, from)))
     const invalid = firstInvalid(text)
-    // One frame or two, whose end never arrives. A header has 6 bytes.
+    // One or two frames, without their last bytes. Each header has 6 bytes.
     const cut = run % 3 === 0 ? 0 : random(text.length)
     const first = cut === 0 ? Buffer.alloc(0) : frame(1, text.subarray(0, cut), { fin: false })
     const last = frame(cut === 0 ? 1 : 0, Buffer.concat([text.subarray(cut), Buffer.from('end')]))
     const expected = invalid === -1 ? -1 : invalid + (cut > 0 && invalid >= cut ? 12 : 6)
     const sink = new RecordingSink()
     const parser = new FrameParser(sink)
-    const refusedAt = Buffer.concat([first, last]).subarray(0, -3).findIndex((byte) => {
+    const rejectedAt = Buffer.concat([first, last]).subarray(0, -3).findIndex((byte) => {
       parser.push(Buffer.from([byte]))
       return sink.calls.length > 0
     })
-    if (refusedAt !== expected || !/^(fail 1007.*)?$/.test(sink.calls.join())) {
-      t.fail(`${text.toString('hex')}, cut at ${cut}: refused at ${refusedAt}, not ${expected}`)
+    if (rejectedAt !== expected || !/^(fail 1007.*)?$/.test(sink.calls.join())) {
+      t.fail(`${text.toString('hex')}, cut at ${cut}: rejected at ${rejectedAt}, not ${expected}`)
     }
-    refused += sink.calls.length
+    rejected += sink.calls.length
   }
-  t.ok(refused > 500 && refused < 2500, `${refused} of 3 000 texts were invalid`)
+  t.ok(rejected > 500 && rejected < 2500, `${rejected} of 3,000 texts were invalid`)
 })
 
-void t.test('the buffer of an unfinished message has at most twice its bytes', async (t) => {
+void t.test('GrowingBuffer allocates at most twice the bytes received', async (t) => {
   const buffer = new GrowingBuffer()
   const piece = randomBytes(3)
   const capacity = (): number => buffer.view().buffer.byteLength
@@ -224,12 +227,15 @@ void t.test('the buffer of an unfinished message has at most twice its bytes', a
     }
   }
   t.equal(buffer.length, 99_999)
-  const bounded = new GrowingBuffer()
-  bounded.append(Buffer.alloc(600), 0, 600, 700)
-  t.equal(bounded.view().buffer.byteLength, 700, 'never more than the whole message')
 })
 
-void t.test('each length and alignment is unmasked, and bytes beyond ASCII reported', async (t) => {
+void t.test('GrowingBuffer never allocates more than the maximum length', async (t) => {
+  const bounded = new GrowingBuffer()
+  bounded.append(Buffer.alloc(600), 0, 600, 700)
+  t.equal(bounded.view().buffer.byteLength, 700)
+})
+
+void t.test('unmasks every length and alignment, and detects non-ASCII bytes', async (t) => {
   const key = [0x12, 0xfe, 0x80, 0x37]
   for (const length of [0, 1, 2, 3, 4, 5, 7, 125, 255, 256, 257, 258, 259, 1000, 4099, 65_535]) {
     for (let at = 0; at < 8; at++) {

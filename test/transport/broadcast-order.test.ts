@@ -1,12 +1,13 @@
 import t from 'tap'
 import { Type } from '@fastify/type-provider-typebox'
 import type { WebsocketContext } from '../../src/index.ts'
-import { connect } from '../helpers/client.ts'
+import { connect, type Client } from '../helpers/client.ts'
 import { FUZZ_SEED, pick, randomFrom, type Random } from '../helpers/random.ts'
 import {
   closeFrame, connectRaw, frame, handshake, text, wire, type RawClient
 } from '../helpers/raw.ts'
 import { startRoute, startServer, type Teardown, type TestServer } from '../helpers/server.ts'
+import { gate } from '../helpers/until.ts'
 
 // `FUZZ_TRIAL=12` repeats trial 12. `FAN_OUT_TRIALS=10000` sets the number of trials.
 const TRIALS = Number(process.env.FAN_OUT_TRIALS ?? 200)
@@ -31,16 +32,20 @@ type Step =
   | { do: 'readBufferedBytes', who: number }
 interface Script { steps: Step[], push: string[], stop?: boolean }
 
-/** A connection, and what its peer must get. `held`: until the callback that subscribed ends. */
+/** The model of one connection. */
 interface Member {
   readonly ws: WebsocketContext<string, string, unknown>
   readonly topics: Set<string>
-  readonly due: string[]
-  readonly fresh: Set<string>
+  /** The frames that its client must receive, in order. */
+  readonly expected: string[]
+  /** The topics that the running callback has subscribed to. */
+  readonly newTopics: Set<string>
+  /** Broadcasts on those topics, which must follow the callback's result. */
   readonly held: string[]
   open: boolean
 }
 
+/** Runs each step on the real server and on the model. */
 class Room {
   readonly members: Member[] = []
 
@@ -48,27 +53,28 @@ class Room {
 
   run (own: Member, { steps, push, stop = false }: Script): unknown {
     for (const step of steps) this.#do(step, own)
-    own.due.push(...push.map((text) => `text ${text}`), ...own.held.splice(0))
-    own.fresh.clear()
+    own.expected.push(...push.map((text) => `text ${text}`), ...own.held.splice(0))
+    own.newTopics.clear()
     if (!stop) return push.length > 0 ? own.ws.push(push) : undefined
     this.close(own)
     return own.ws.stop('normal', 1000, push)
   }
 
   close (member: Member): void {
-    if (member.open) member.due.push('close 1000')
+    if (member.open) member.expected.push('close 1000')
     member.open = false
   }
 
   #do (step: Step, own: Member): void {
     if (step.do === 'broadcast') {
-      const left = this.members[step.except]
+      const excluded = this.members[step.except]
       const { websock } = this.server().app
       const text = `${step.text}${step.long === true ? LONG : ''}`
-      websock.broadcast(step.topic, text, left === undefined ? {} : { except: left.ws.ref })
+      const options = excluded === undefined ? {} : { except: excluded.ws.ref }
+      websock.broadcast(step.topic, text, options)
       for (const member of this.members) {
-        if (member === left || !member.open || !member.topics.has(step.topic)) continue
-        (member.fresh.has(step.topic) ? member.held : member.due).push(`text ${text}`)
+        if (member === excluded || !member.open || !member.topics.has(step.topic)) continue
+        (member.newTopics.has(step.topic) ? member.held : member.expected).push(`text ${text}`)
       }
       return
     }
@@ -78,7 +84,7 @@ class Room {
     else {
       member.ws[step.do](step.topic)
       member.topics[step.do === 'subscribe' ? 'add' : 'delete'](step.topic)
-      if (step.do === 'subscribe' && member === own) own.fresh.add(step.topic)
+      if (step.do === 'subscribe' && member === own) own.newTopics.add(step.topic)
     }
   }
 }
@@ -101,8 +107,8 @@ async function startRooms (t: Teardown): Promise<TestServer & { rooms: Map<strin
             const member: Member = {
               ws: ws as never,
               topics: new Set([...topics].map((topic) => `${params.room} ${topic}`)),
-              due: ['text ready'],
-              fresh: new Set(),
+              expected: ['text ready'],
+              newTopics: new Set(),
               held: [],
               open: true
             }
@@ -112,7 +118,7 @@ async function startRooms (t: Teardown): Promise<TestServer & { rooms: Map<strin
           handleIn: ({ data }, { room, member }) =>
             room.run(member, JSON.parse(String(data)) as Script) as never,
           // The pong has been sent.
-          handleControl: (_frame, { member }) => { member.due.push('pong') }
+          handleControl: (_frame, { member }) => { member.expected.push('pong') }
         }
       })
     }
@@ -150,7 +156,7 @@ function buildChunk (random: Random, room: string, long: boolean): Buffer[] {
 const shorten = (lines: string[]): string[] =>
   lines.map((line) => (line.length > 40 ? `${line.slice(0, 20)}… ${line.length}` : line))
 
-void t.test('random broadcasts arrive in the order of their calls', async (t) => {
+void t.test('random broadcasts arrive in call order', async (t) => {
   const server = await startRooms(t)
   const counts = { trials: 0, frames: 0, closed: 0 }
   for (let n = Number(ONLY ?? 0); n < (ONLY === undefined ? TRIALS : Number(ONLY) + 1); n++) {
@@ -186,7 +192,7 @@ void t.test('random broadcasts arrive in the order of their calls', async (t) =>
       await sender.until(() => wire(sender).includes('close 1000'))
       room.close(member)
     }
-    // When its answer has arrived, everything that was sent before has been handled.
+    // Once this message is answered, the server has handled everything before it.
     const end = text(JSON.stringify({
       steps: TOPICS.map((topic) => ({
         do: 'broadcast',
@@ -199,14 +205,14 @@ void t.test('random broadcasts arrive in the order of their calls', async (t) =>
     clients[1]?.write(end)
     await clients[1]?.until(() => wire(clients[1] as RawClient).includes('text end'))
     for (const [i, client] of clients.entries()) {
-      const due = room.members[i]?.due ?? []
-      await client.until(() => client.frames().length >= due.length)
-      counts.frames += due.length
-      counts.closed += due.at(-1) === 'close 1000' ? 1 : 0
-      if (JSON.stringify(wire(client)) !== JSON.stringify(due)) {
+      const expected = room.members[i]?.expected ?? []
+      await client.until(() => client.frames().length >= expected.length)
+      counts.frames += expected.length
+      counts.closed += expected.at(-1) === 'close 1000' ? 1 : 0
+      if (JSON.stringify(wire(client)) !== JSON.stringify(expected)) {
         return t.strictSame(
           shorten(wire(client)),
-          shorten(due),
+          shorten(expected),
           `FUZZ_SEED=${FUZZ_SEED} FUZZ_TRIAL=${n}, member ${i}`
         )
       }
@@ -218,7 +224,7 @@ void t.test('random broadcasts arrive in the order of their calls', async (t) =>
   t.ok(ONLY !== undefined || counts.frames > TRIALS * 10, `${FUZZ_SEED} ${JSON.stringify(counts)}`)
 })
 
-void t.test('broadcasts wait only for the callback that subscribed', async (t) => {
+void t.test('broadcasts are held only during the callback that subscribed', async (t) => {
   let load = (): void => {}
   let price = 1
   const server = await startRoute(t, {
@@ -250,26 +256,33 @@ void t.test('broadcasts wait only for the callback that subscribed', async (t) =
   }
 })
 
-void t.test('broadcasts that wait for a callback are bounded by maxBufferedBytes', async (t) => {
-  for (const [slowPeer, code] of [['close', 1013], ['drop', 0]] as const) {
-    let load = (): void => {}
-    const server = await startRoute(t, {
-      init: async (_args, ws) => {
-        ws.subscribe('all')
-        await new Promise<void>((resolve) => { load = resolve })
-        return ws.push('snapshot')
-      },
-      handleIn: (_message, _state, ws) => ws.push(`dropped ${ws.droppedMessages}`)
-    }, { maxBufferedBytes: 1024, slowPeer })
-    const client = await connect(t, server.url('/'))
-    for (let n = 0; n < 10; n++) server.app.websock.broadcast('all', 'x'.repeat(500))
-    load()
-    t.equal(await client.next(), 'snapshot')
-    if (code > 0) t.equal((await client.closed).code, code)
-    else {
-      client.send('?')
-      for (let n = 0; n < 3; n++) await client.next()
-      t.equal(await client.next(), 'dropped 7')
-    }
-  }
+/** Connects a client, and broadcasts 5,000 bytes to it while its `init` is still running. */
+async function overflowHeldBroadcasts (t: Teardown, slowPeer: 'close' | 'drop'): Promise<Client> {
+  const snapshotLoaded = gate()
+  const server = await startRoute(t, {
+    init: async (_args, ws) => {
+      ws.subscribe('all')
+      await snapshotLoaded.opened
+      return ws.push('snapshot')
+    },
+    handleIn: (_message, _state, ws) => ws.push(`dropped ${ws.droppedMessages}`)
+  }, { maxBufferedBytes: 1024, slowPeer })
+  const client = await connect(t, server.url('/'))
+  for (let n = 0; n < 10; n++) server.app.websock.broadcast('all', 'x'.repeat(500))
+  snapshotLoaded.open()
+  return client
+}
+
+void t.test('held broadcasts above maxBufferedBytes close the connection', async (t) => {
+  const client = await overflowHeldBroadcasts(t, 'close')
+  t.equal(await client.next(), 'snapshot')
+  t.equal((await client.closed).code, 1013)
+})
+
+void t.test("slowPeer: 'drop' drops held broadcasts above maxBufferedBytes", async (t) => {
+  const client = await overflowHeldBroadcasts(t, 'drop')
+  t.equal(await client.next(), 'snapshot')
+  client.send('count')
+  for (let n = 0; n < 3; n++) await client.next()
+  t.equal(await client.next(), 'dropped 7')
 })

@@ -46,8 +46,10 @@ async function join (
 
 const LONG = 'x'.repeat(90_000)
 
-/** Broadcasts until the kernel's buffers are full. */
-async function fillUp (ws: Context, broadcast: (message: string) => void): Promise<number> {
+/** Broadcasts until the kernel's buffers are full. Returns the number of messages. */
+async function fillKernelBuffers (
+  ws: Context, broadcast: (message: string) => void
+): Promise<number> {
   let sent = 0
   for (; ws.bufferedBytes === 0; sent++) {
     broadcast(LONG)
@@ -56,7 +58,7 @@ async function fillUp (ws: Context, broadcast: (message: string) => void): Promi
   return sent
 }
 
-void t.test('bufferedBytes counts a broadcast at once', async (t) => {
+void t.test('bufferedBytes includes a broadcast immediately', async (t) => {
   const grown: number[] = []
   const { client, broadcast } = await join(t, {}, (_message, ws) => {
     const before = ws.bufferedBytes
@@ -68,7 +70,7 @@ void t.test('bufferedBytes counts a broadcast at once', async (t) => {
   t.strictSame(grown, [200])
 })
 
-void t.test('a broadcast does not overtake those that wait for a slow peer', async (t) => {
+void t.test('a broadcast does not overtake those queued for a slow peer', async (t) => {
   let release = (): void => {}
   const { client, ws, broadcast } = await join(
     t,
@@ -77,7 +79,7 @@ void t.test('a broadcast does not overtake those that wait for a slow peer', asy
   )
   client.write(text('be busy'))
   client.socket.pause()
-  const sent = await fillUp(ws, broadcast)
+  const sent = await fillKernelBuffers(ws, broadcast)
   broadcast('1')
   await nextTurn()
   client.socket.resume()
@@ -89,7 +91,7 @@ void t.test('a broadcast does not overtake those that wait for a slow peer', asy
   t.strictSame(wire(client).slice(1 + sent), ['text 1', 'text 2'])
 })
 
-void t.test('a broadcast of terminate comes after those of its cause', async (t) => {
+void t.test('a broadcast from terminate follows the broadcasts of the same tick', async (t) => {
   const contexts = new Map<string, Context>()
   const { app: { websock }, port } = await startServer(t, (app) => app.get('/:topic', {
     schema: { params: Type.Object({ topic: Type.String() }) },
@@ -108,7 +110,8 @@ void t.test('a broadcast of terminate comes after those of its cause', async (t)
     await openRaw(t, port, { path: '/left' })
   ]
   slow.socket.pause()
-  await fillUp(contexts.get('slow') as Context, (message) => websock.broadcast('slow', message))
+  const slowContext = contexts.get('slow') as Context
+  await fillKernelBuffers(slowContext, (message) => websock.broadcast('slow', message))
   websock.broadcast('slow', 'too much')
   websock.broadcast('other', '1')
   websock.broadcast('left', '2')
@@ -119,11 +122,11 @@ void t.test('a broadcast of terminate comes after those of its cause', async (t)
   t.strictSame([wire(other), wire(left)], [['text 1'], ['text 2', 'text somebody has left']])
 })
 
-void t.test('a slow peer that closes after a broadcast gets one close frame', async (t) => {
+void t.test('a slow peer that closes after an overflow receives one close frame', async (t) => {
   const { client, ws, broadcast } =
     await join(t, { maxBufferedBytes: 1024 }, () => broadcast('too much'))
   client.socket.pause()
-  await fillUp(ws, broadcast)
+  await fillKernelBuffers(ws, broadcast)
   client.write(Buffer.concat([text('go'), closeFrame(1000)]))
   while (!ws.signal.aborted) await nextTurn()
   client.socket.resume().end()
@@ -131,10 +134,10 @@ void t.test('a slow peer that closes after a broadcast gets one close frame', as
   t.strictSame(wire(client).filter((line) => line.startsWith('close')), ['close 1000'])
 })
 
-void t.test('terminate is called at once when broadcasts end their own caller', async (t) => {
+void t.test('terminate runs promptly when a broadcast overflows its own sender', async (t) => {
   const options = { slowPeer: 'wait', maxBufferedBytes: 1024, maxMailboxLength: 2 } as const
   const { client, ws, reasons, broadcast } = await join(t, options, async (_message, ws) => {
-    await fillUp(ws, broadcast)
+    await fillKernelBuffers(ws, broadcast)
     for (let n = 0; n < 5; n++) broadcast('too many')
   })
   client.socket.pause()
@@ -144,7 +147,7 @@ void t.test('terminate is called at once when broadcasts end their own caller', 
   t.match(reasons, [{ type: 'error' }])
 })
 
-void t.test('a broadcast after the close frame or the FIN of the peer is not sent', async (t) => {
+void t.test('nothing is broadcast to a peer after its close frame or FIN', async (t) => {
   const fragments = [frame(1, 'in ', { fin: false }), frame(0, 'pieces')]
   for (const [frames, event, close] of [
     [[closeFrame(1000)], 'data', ['close 1000']],

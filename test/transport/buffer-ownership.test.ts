@@ -2,7 +2,9 @@ import { randomBytes } from 'node:crypto'
 import t, { type Test } from 'tap'
 import { decode, encode } from '@msgpack/msgpack'
 import { Type } from '@fastify/type-provider-typebox'
-import { pingFrame, topic, typed, type BinaryCodec, type WebsocketOptions } from '../../src/index.ts'
+import {
+  pingFrame, topic, typed, type BinaryCodec, type WebsocketOptions
+} from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/engines/memory-engine.ts'
 import { Client, connect, type Data } from '../helpers/client.ts'
 import { KIB, MIB } from '../helpers/memory.ts'

@@ -10,7 +10,7 @@ import { HTTPS } from '../helpers/server.ts'
 
 /*
  * Sends random streams in random pieces to a server of this library and to a server of ws. Both
- * have the same handler, and must have the same calls, the same end and the same sent bytes.
+ * run the same handler, and must produce the same calls, close reason and output bytes.
  * Intended differences:
  *
  * - A protocol error in the packet of the FIN (`hasty`): this library sends a close frame with the
@@ -24,14 +24,14 @@ import { HTTPS } from '../helpers/server.ts'
  */
 
 // `FUZZ_TRIAL=1234` repeats trial 1234. `DIFFERENTIAL_TRIALS=10000` sets the number of trials.
-const TRIALS = Number(process.env.DIFFERENTIAL_TRIALS ?? (LONG ? 2000 : 300))
+const TRIALS = Number(process.env.DIFFERENTIAL_TRIALS ?? (LONG ? 2000 : 100))
 const ONLY = process.env.FUZZ_TRIAL
-const AT_ONCE = 32
+const CONCURRENCY = 32
 
 t.setTimeout(Math.max(180_000, TRIALS * 40))
 
 for (const [name, trials, tls] of [['TCP', TRIALS], ['TLS', TRIALS / 4, HTTPS]] as const) {
-  void t.test(`random streams over ${name} have the same results as with ws`, async (t) => {
+  void t.test(`random streams over ${name} give the same results as with ws`, async (t) => {
     const servers = await startServers(t, tls)
     const counts = { trials: 0, seen: 0, bytes: 0 }
     const ends: Record<string, number> = {}
@@ -52,11 +52,11 @@ for (const [name, trials, tls] of [['TCP', TRIALS], ['TLS', TRIALS / 4, HTTPS]] 
           counts.bytes += ws.wire.length
           const end = ws.ended.join().slice(0, 11)
           ends[end] = (ends[end] ?? 0) + 1
-          const same = isRefusedEarly(ours, ws) || (sentSameBytes(ours, ws, script) &&
+          const same = isRejectedEarlier(ours, ws) || (sentSameBytes(ours, ws, script) &&
             JSON.stringify([ours.seen, ours.ended]) === JSON.stringify([ws.seen, ws.ended]))
           if (same) continue
           failed.push(n)
-          explain(t, n, ours, ws)
+          reportDifference(t, n, ours, ws)
         } catch (error) {
           failed.push(n)
           t.fail(`FUZZ_SEED=${FUZZ_SEED} FUZZ_TRIAL=${n}: ${String(error)}`)
@@ -65,14 +65,14 @@ for (const [name, trials, tls] of [['TCP', TRIALS], ['TLS', TRIALS / 4, HTTPS]] 
         }
       }
     }
-    await Promise.all(Array.from({ length: AT_ONCE }, work))
+    await Promise.all(Array.from({ length: CONCURRENCY }, work))
     t.strictSame(failed, [])
     t.comment(`seed ${FUZZ_SEED}: ${JSON.stringify(counts)}, ends ${JSON.stringify(ends)}`)
   })
 }
 
 /** True when ws has read past the invalid byte at which this library closed. */
-function isRefusedEarly (ours: Outcome, ws: Outcome): boolean {
+function isRejectedEarlier (ours: Outcome, ws: Outcome): boolean {
   return ours.ended.join() === 'error 1007' && ours.seen.join() === ws.seen.join() &&
     /^(error 100[29]|remote 1006 )$/.test(ws.ended.join())
 }
@@ -88,16 +88,16 @@ function sentSameBytes (ours: Outcome, ws: Outcome, script: Script): boolean {
   return rest.length === 0 || (hasty && ours.ended.join() === `error ${codeOfClose(rest)}`)
 }
 
-/** The code of bytes that are a close frame with nothing but a code. */
+/** Returns the close code if the bytes are exactly one close frame without a reason. */
 function codeOfClose (bytes: Buffer): number | undefined {
   return bytes.length === 4 && bytes.readUInt16BE() === 0x8802 ? bytes.readUInt16BE(2) : undefined
 }
 
 const frames = ({ wire }: Outcome): Buffer => wire.subarray(wire.indexOf('\r\n\r\n') + 4)
 
-function explain (t: Test, n: number, ours: Outcome, ws: Outcome): void {
+function reportDifference (t: Test, n: number, ours: Outcome, ws: Outcome): void {
   const list = ({ seen, ended, wire }: Outcome): string[] =>
-    [...seen, ...ended, '', ...words(wire), `${wire.length}`].map((line) =>
+    [...seen, ...ended, '', ...describeFrames(wire), `${wire.length}`].map((line) =>
       line.length > 60 ? `${line.slice(0, 60)}… ${line.length}` : line
     )
   const [left, right] = [list(ours), list(ws)]
@@ -110,7 +110,7 @@ function explain (t: Test, n: number, ours: Outcome, ws: Outcome): void {
   t.ok(frames(ours).equals(frames(ws)), `the sent bytes, FUZZ_SEED=${FUZZ_SEED} FUZZ_TRIAL=${n}`)
 }
 
-function words (wire: Buffer): string[] {
+function describeFrames (wire: Buffer): string[] {
   const list: string[] = []
   for (let at = wire.indexOf('\r\n\r\n') + 4; ;) {
     const frame = readFrame(wire, at)

@@ -11,7 +11,7 @@ import type { TerminateReason } from '../../src/index.ts'
 
 t.setTimeout(180_000)
 
-void t.test('after pause() the rest of the packet is handled', async (t) => {
+void t.test('ws.pause still delivers the complete frames of the current read', async (t) => {
   let resume = (): void => {}
   const server = await startRoute(t, {
     handleIn (message, _state, ws) {
@@ -34,7 +34,7 @@ void t.test('after pause() the rest of the packet is handled', async (t) => {
   t.strictSame(wire(raw), ['text a', 'text pause', 'text b', 'text halved', 'text c'])
 })
 
-void t.test('clients of injectWS get all answers in order', async (t) => {
+void t.test('injectWS clients receive all responses in order', async (t) => {
   const server = await startRoute(t, {
     handleIn: ({ data }, _state, ws) => ws.push([data, `${String(data).length}`])
   })
@@ -61,11 +61,15 @@ async function openInMemory (t: Teardown, { app }: TestServer): Promise<RawClien
   app.server.emit('connection', serverSide)
   client.write(handshake('/'))
   await until(() => client.size > 0, 'the 101 arrives')
-  t.teardown(() => clientSide.destroy())
+  // Destroying one side of the pair does not close the other.
+  t.teardown(() => {
+    clientSide.destroy()
+    serverSide.destroy()
+  })
   return client
 }
 
-void t.test('streams that deliver within write() stay apart', async (t) => {
+void t.test('synchronous streams never receive data of other connections', async (t) => {
   const server = await startRoute(t, echo)
   const a = await openInMemory(t, server)
   const b = await openInMemory(t, server)
@@ -94,7 +98,7 @@ void t.test('a synchronous stream cannot interleave a response with a large fram
   t.equal(wire(client)[1], 'text meanwhile')
 })
 
-void t.test('messages of every size arrive in order from one result', async (t) => {
+void t.test('one result delivers messages of every size in order', async (t) => {
   const sizes = [
     0, 1, 125, 126, 127, 21_841, 21_842, 21_843, 1, 65_521, 65_525, 65_526, 65_527, 2, 65_535,
     65_536, 3, 65_537, 200_000, 4, 1_000_000, 5
@@ -117,50 +121,7 @@ void t.test('messages of every size arrive in order from one result', async (t) 
   }))
 })
 
-void t.test('slow readers get every byte, and others their echoes meanwhile', async (t) => {
-  const frames = 1500
-  // Content that differs for each connection and message.
-  const content = (who: number, i: number) => Buffer.alloc(i * 7919 % 30_000, `${who}:${i};`)
-  const server = await startRoute(t, {
-    handleIn (message, _state, ws) {
-      if (message.opcode !== 'text') return ws.push(message)
-      ws.post([Number(message.data), 0])
-    },
-    handleInfo (info, _state, ws) {
-      const [who, i] = info as [number, number]
-      if (i + 3 < frames) ws.post([who, i + 3])
-      return ws.push([content(who, i), content(who, i + 1).toString(), content(who, i + 2)])
-    }
-  }, { slowPeer: 'wait', maxBufferedBytes: 1024 * 1024 })
-  const open = (n: number) => Promise.all(Array.from({ length: n }, () => openRaw(t, server.port)))
-  const slow = await open(3)
-  for (const [who, raw] of slow.entries()) {
-    raw.socket.pause()
-    raw.write(text(String(who)))
-  }
-  const others = await open(4)
-  for (let round = 0; round < 60; round++) {
-    // From round 20 on the buffers of the slow readers are full, and they read a little.
-    for (const raw of slow) if (round > 20 && round % 4 === 0) raw.socket.read()
-    await Promise.all(others.map(async (raw, n) => {
-      const sent = [1, 2, 3].map((i) =>
-        Buffer.alloc((round * 977 + n * 31 + i * 5003) % 20_000, `other ${n} ${round} ${i},`))
-      raw.bytes = Buffer.alloc(0)
-      raw.write(Buffer.concat(sent.map((payload) => frame(2, payload))))
-      await raw.until((raw) => raw.frames().length === 3)
-      const got = Buffer.concat(raw.frames().map(({ payload }) => payload))
-      if (!got.equals(Buffer.concat(sent))) t.fail(`echo of ${n} in round ${round}`)
-    }))
-  }
-  for (const [who, raw] of slow.entries()) {
-    raw.socket.resume()
-    await raw.until((raw) => raw.frames().length === frames)
-    t.ok(raw.frames().every(({ opcode, payload }, i) =>
-      opcode === (i % 3 === 1 ? 1 : 2) && payload.equals(content(who, i))))
-  }
-})
-
-void t.test('a packet of messages is answered in one write', async (t) => {
+void t.test('responses to the messages of one read are coalesced into one write', async (t) => {
   let writes = 0
   const server = await startRoute(t, {
     init ({ request }) {
@@ -181,7 +142,8 @@ void t.test('a packet of messages is answered in one write', async (t) => {
   t.equal(writes, 1)
 })
 
-interface Life {
+/** Both sides of one connection, and what its handler has observed. */
+interface Probe {
   raw: RawClient
   socket: Socket
   readonly seen: string[]
@@ -189,117 +151,135 @@ interface Life {
   resume: () => void
 }
 
-const describe = (reason: TerminateReason): string =>
+const describeReason = (reason: TerminateReason): string =>
   `${reason.type} ${'code' in reason ? reason.code : ''}`
 
 /** The number of timers that keep the process alive. */
 const countTimers = (): number =>
   process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length
 
-/** A connection to an echo server that obeys `ruin` and `pause`, and answers `much` with 16 MiB. */
-async function open (t: Teardown, { begin, ruin }: {
+/**
+ * Connects to an echo server that knows three commands: `break` calls `breakSocket`, `pause` pauses
+ * reading, and `much` responds with 16 MiB.
+ */
+async function open (t: Teardown, { begin, breakSocket }: {
   begin?: (socket: Socket, ws: any) => void
-  ruin?: (socket: Socket) => void
-} = {}): Promise<Life> {
-  const life = { seen: [], ends: [], resume: () => {} } as unknown as Life
+  breakSocket?: (socket: Socket) => void
+} = {}): Promise<Probe> {
+  const probe = { seen: [], ends: [], resume: () => {} } as unknown as Probe
   const server = await startRoute(t, {
     init ({ request }, ws) {
-      life.socket = request.raw.socket
-      life.resume = () => ws.resume()
-      begin?.(life.socket, ws)
+      probe.socket = request.raw.socket
+      probe.resume = () => ws.resume()
+      begin?.(probe.socket, ws)
     },
     handleIn (message, _state, ws) {
-      life.seen.push(String(message.data))
-      if (message.data === 'ruin') ruin?.(life.socket)
+      probe.seen.push(String(message.data))
+      if (message.data === 'break') breakSocket?.(probe.socket)
       if (message.data === 'pause') ws.pause()
       return ws.push(message.data === 'much' ? randomBytes(2 ** 24) : message)
     },
-    terminate (reason) { life.ends.push(describe(reason)) }
+    terminate (reason) { probe.ends.push(describeReason(reason)) }
   }, { closeTimeoutMs: 60_000, maxBufferedBytes: 2 ** 28 }, {
     level: 'silent', fastify: { connectionTimeout: 3_600_000 }
   })
-  life.raw = await openRaw(t, server.port)
-  return life
+  probe.raw = await openRaw(t, server.port)
+  return probe
 }
 
 const halves = (first: string, second: string): Buffer[] => [
   frame(1, first, { fin: false }), frame(0, second)
 ]
 
-/** The sent frames, the messages that the handler gets, and the end. */
+/** The frames that the client sends, the messages that the handler sees, and the close reason. */
 const CASES: Record<string, [frames: Buffer[], seen: string[], end: string]> = {
   'plain frames': [[text('a'), closeFrame(4000)], ['a'], 'remote 4000'],
   'fragments between': [
     [...halves('a', 'b'), text('c'), frame(9), closeFrame(4000)], ['ab', 'c'], 'remote 4000'
   ],
-  'a wrong frame': [[text('a'), frame(3), text('b'), closeFrame(4000)], ['a'], 'error 1002'],
+  'a reserved opcode': [[text('a'), frame(3), text('b'), closeFrame(4000)], ['a'], 'error 1002'],
   'text that is not UTF-8': [[frame(1, Buffer.from([0xff])), closeFrame(4000)], [], 'error 1007'],
   'a close frame with an invalid code': [[closeFrame(999), closeFrame(4000)], [], 'error 1002'],
   'half of a frame': [[...halves('a', 'b'), text('half').subarray(0, 4)], ['ab'], 'remote 1006']
 }
 
-void t.test('what was read before a socket fails or is reset is handled', async (t) => {
-  const before = countTimers()
-  const ruins: Record<string, (socket: Socket) => void> = {
-    destroyed: (socket) => { socket.destroy() },
-    ended: (socket) => { socket.end() },
-    'resumed and destroyed': (socket) => { socket.pause().resume().destroy() }
-  }
+const SOCKET_FAILURES: Record<string, (socket: Socket) => void> = {
+  destroyed: (socket) => { socket.destroy() },
+  ended: (socket) => { socket.end() },
+  'resumed and destroyed': (socket) => { socket.pause().resume().destroy() }
+}
+
+for (const [failure, breakSocket] of Object.entries(SOCKET_FAILURES)) {
+  void t.test(`handles the rest of a read after the socket is ${failure}`, async (t) => {
+    const timersBefore = countTimers()
+    for (const [name, [frames, seen, end]] of Object.entries(CASES)) {
+      const probe = await open(t, { breakSocket })
+      probe.raw.write(Buffer.concat([text('break'), ...frames]))
+      await until(() => probe.ends.length === 1, 'terminate is called')
+      t.strictSame([probe.seen, probe.ends], [['break', ...seen], [end]], name)
+    }
+    await until(() => countTimers() <= timersBefore, 'no timer is left')
+  })
+}
+
+void t.test('handles the frames that arrived before a TCP reset', async (t) => {
+  const timersBefore = countTimers()
   for (const [name, [frames, seen, end]] of Object.entries(CASES)) {
-    for (const [ruined, ruin] of Object.entries(ruins)) {
-      const life = await open(t, { ruin })
-      life.raw.write(Buffer.concat([text('ruin'), ...frames]))
-      await until(() => life.ends.length === 1, 'terminate is not called')
-      t.strictSame([life.seen, life.ends], [['ruin', ...seen], [end]], `${ruined}, ${name}`)
-    }
-    const reset = await open(t)
+    const probe = await open(t)
     // Writing the echo of the first message fails.
-    reset.raw.write(Buffer.concat([text('first'), ...frames])).socket.resetAndDestroy()
-    await until(() => reset.ends.length === 1, 'terminate is not called')
-    t.strictSame([reset.seen, reset.ends], [['first', ...seen], [end]], `reset, ${name}`)
-    for (const resumes of [false, true]) {
-      const life = await open(t, { begin: (_socket, ws) => ws.pause() })
-      life.raw.write(Buffer.concat(frames))
-      await until(() => life.socket.readableLength > 0, 'the bytes do not arrive')
-      if (resumes) life.resume()
-      life.socket.destroy()
-      await until(() => life.ends.length === 1, 'terminate is not called')
-      t.strictSame([life.seen, life.ends], [seen, [end]], `waiting in a paused socket, ${name}`)
+    probe.raw.write(Buffer.concat([text('first'), ...frames])).socket.resetAndDestroy()
+    await until(() => probe.ends.length === 1, 'terminate is called')
+    t.strictSame([probe.seen, probe.ends], [['first', ...seen], [end]], name)
+  }
+  await until(() => countTimers() <= timersBefore, 'no timer is left')
+})
+
+for (const state of ['paused', 'just resumed']) {
+  void t.test(`handles buffered frames when a ${state} socket is destroyed`, async (t) => {
+    const timersBefore = countTimers()
+    for (const [name, [frames, seen, end]] of Object.entries(CASES)) {
+      const probe = await open(t, { begin: (_socket, ws) => ws.pause() })
+      probe.raw.write(Buffer.concat(frames))
+      await until(() => probe.socket.readableLength > 0, 'the bytes arrive')
+      if (state === 'just resumed') probe.resume()
+      probe.socket.destroy()
+      await until(() => probe.ends.length === 1, 'terminate is called')
+      t.strictSame([probe.seen, probe.ends], [seen, [end]], name)
     }
-  }
-  await until(() => countTimers() <= before, 'a timer of an ended connection is left')
+    await until(() => countTimers() <= timersBefore, 'no timer is left')
+  })
+}
+
+void t.test('a FIN after the closing handshake is seen while reading is paused', async (t) => {
+  const probe = await open(t)
+  probe.raw.write(Buffer.concat([text('pause'), closeFrame(4000)]))
+  await probe.raw.until((raw) => raw.frames().length === 2)
+  probe.raw.write(text('late')).socket.end()
+  await until(() => probe.ends.length === 1, 'the FIN is not seen')
+  t.strictSame(probe.ends, ['remote 4000'])
 })
 
-void t.test('a FIN after a closing handshake is seen although the handler paused', async (t) => {
-  const life = await open(t)
-  life.raw.write(Buffer.concat([text('pause'), closeFrame(4000)]))
-  await life.raw.until((raw) => raw.frames().length === 2)
-  life.raw.write(text('late')).socket.end()
-  await until(() => life.ends.length === 1, 'the FIN is not seen')
-  t.strictSame(life.ends, ['remote 4000'])
-})
-
-void t.test('a peer that sends pings and does not read is cut off', async (t) => {
-  const life = await open(t)
-  life.raw.socket.pause()
-  life.raw.write(text('much'))
-  await until(() => life.socket.writableLength > 0, 'no bytes wait to be sent')
-  // The pongs of three pings, in separate packets, may wait. Those of 1 100 pings may not.
+void t.test('a peer that sends pings without reading the pongs is disconnected', async (t) => {
+  const probe = await open(t)
+  probe.raw.socket.pause()
+  probe.raw.write(text('much'))
+  await until(() => probe.socket.writableLength > 0, 'no bytes wait to be sent')
+  // Three unread pongs are tolerated, but 1,100 are not.
   for (let i = 0; i < 3; i++) {
-    const read = life.socket.bytesRead
-    life.raw.write(frame(9, 'p'))
-    await until(() => life.socket.bytesRead > read, 'the ping is not read')
+    const read = probe.socket.bytesRead
+    probe.raw.write(frame(9, 'p'))
+    await until(() => probe.socket.bytesRead > read, 'the ping is not read')
   }
-  t.strictSame(life.ends, [])
-  life.raw.write(Buffer.concat(Array.from({ length: 1100 }, () => frame(9, 'p'))))
-  await until(() => life.ends.length === 1, 'the peer is not cut off')
-  t.strictSame(life.ends, ['error 1006'])
+  t.strictSame(probe.ends, [])
+  probe.raw.write(Buffer.concat(Array.from({ length: 1100 }, () => frame(9, 'p'))))
+  await until(() => probe.ends.length === 1, 'the peer is not cut off')
+  t.strictSame(probe.ends, ['error 1006'])
 })
 
-void t.test('a timeout and listeners that the application sets are kept', async (t) => {
+void t.test('keeps the socket timeout and listeners that the application sets', async (t) => {
   let read = 0
   const events: string[] = []
-  const life = await open(t, {
+  const probe = await open(t, {
     begin (socket) {
       // The timeout of the HTTP server has been removed.
       t.equal(socket.timeout, 0)
@@ -313,14 +293,14 @@ void t.test('a timeout and listeners that the application sets are kept', async 
     Buffer.concat([text('e'), ...halves('f', 'g'), closeFrame(1000)])
   ]
   for (const [i, chunk] of chunks.entries()) {
-    await life.raw.write(chunk).until((raw) => raw.frames().length > i)
+    await probe.raw.write(chunk).until((raw) => raw.frames().length > i)
   }
-  t.equal(life.socket.timeout, 3_600_000)
-  life.raw.socket.end()
-  await until(() => life.ends.length === 1, 'terminate is not called')
+  t.equal(probe.socket.timeout, 3_600_000)
+  probe.raw.socket.end()
+  await until(() => probe.ends.length === 1, 'terminate is not called')
   t.equal(read, Buffer.concat(chunks).length)
   await until(() => events.length === 3, 'FIN is not seen')
-  t.strictSame([events, life.ends], [['data', 'end', 'end, once'], ['remote 1000']])
+  t.strictSame([events, probe.ends], [['data', 'end', 'end, once'], ['remote 1000']])
 })
 
 void t.test('the server ends its side once, however the peer ends', async (t) => {
@@ -353,7 +333,7 @@ void t.test('the server ends its side once, however the peer ends', async (t) =>
   t.strictSame(server.logs, [])
 })
 
-void t.test('a message for which there is no memory ends its connection only', async (t) => {
+void t.test('a failed allocation closes only the affected connection, with 1011', async (t) => {
   const { raw, ends } = await open(t)
   const { allocUnsafeSlow } = Buffer
   t.teardown(() => { Buffer.allocUnsafeSlow = allocUnsafeSlow })

@@ -10,7 +10,7 @@ import { gate, until } from '../helpers/until.ts'
 
 const HOUR = 3_600_000
 
-/** A server with two routes, and a wait for the `terminate` of a connection. */
+/** Starts a server whose `leave` disconnects a client and waits for its `terminate` callback. */
 async function start (t: Teardown, options: WebsockOptions) {
   let ended = (): void => {}
   const terminate = (): void => { setImmediate(ended) }
@@ -32,24 +32,35 @@ async function start (t: Teardown, options: WebsockOptions) {
   return { ...server, leave }
 }
 
-void t.test('beyond maxConnections an upgrade gets 503, until a connection ends', async (t) => {
+void t.test('responds with 503 and Retry-After above maxConnections', async (t) => {
   const server = await start(t, { maxConnections: 2 })
-  const [first, second] = [await connect(t, server.url('/a')), await connect(t, server.url('/a'))]
+  await connect(t, server.url('/a'))
+  await connect(t, server.url('/a'))
   for (const path of ['/a', '/b']) {
     const reply = await refused(server.url(path))
     t.match(reply, { status: 503, headers: { 'retry-after': '5', connection: 'close' } })
     const code = 'FST_WEBSOCK_TOO_MANY_CONNECTIONS'
     t.match(reply.json(), { statusCode: 503, code, error: 'Service Unavailable' })
   }
-  t.equal((await refused(server.url('/forbidden'))).status, 403, 'hooks run before the limits')
-  for (const leave of [() => first.close(), () => second.socket.terminate()]) {
-    await server.leave(first.socket.readyState === 1 ? first : second, leave)
+})
+
+void t.test('hooks run before maxConnections is checked', async (t) => {
+  const server = await start(t, { maxConnections: 1 })
+  await connect(t, server.url('/a'))
+  t.equal((await refused(server.url('/forbidden'))).status, 403)
+})
+
+void t.test('a closed or lost connection frees exactly one slot', async (t) => {
+  for (const how of ['close', 'terminate'] as const) {
+    const server = await start(t, { maxConnections: 1 })
+    const client = await connect(t, server.url('/a'))
+    await server.leave(client, () => client.socket[how]())
     await connect(t, server.url('/a'))
     t.equal((await refused(server.url('/a'))).status, 503)
   }
 })
 
-void t.test('who is in the way of a refused connection has to answer a ping', async (t) => {
+void t.test('a rejected upgrade triggers a ping that evicts dead connections', async (t) => {
   for (const limit of [{ maxConnections: 2 }, { maxConnectionsPerKey: 2 }]) {
     const server = await startRoute(t, echo, {}, { websock: { heartbeatTimeoutMs: 100, ...limit } })
     const answering = await connect(t, server.url('/'))
@@ -61,7 +72,7 @@ void t.test('who is in the way of a refused connection has to answer a ping', as
   }
 })
 
-void t.test('an upgrade without a 101 does not count towards the limits', async (t) => {
+void t.test('failed upgrades do not count towards the limits', async (t) => {
   const server = await start(t, { maxConnections: 1, maxConnectionsPerKey: 1 })
   for (let i = 0; i < 5; i++) {
     t.equal((await refused(server.url('/forbidden'))).status, 403)
@@ -73,7 +84,7 @@ void t.test('an upgrade without a 101 does not count towards the limits', async 
   t.equal(await (await connect(t, server.url('/a'))).next(), 'open')
 })
 
-void t.test('beyond maxConnectionsPerKey upgrades get 429, by IP or by a function', async (t) => {
+void t.test('responds with 429 above maxConnectionsPerKey, by IP or custom key', async (t) => {
   const key = (request: FastifyRequest): string => String(request.headers['x-user'])
   for (const [maxConnectionsPerKey, header] of [
     [2, 'X-Forwarded-For'], [{ max: 2, key }, 'X-User']
@@ -96,7 +107,7 @@ void t.test('beyond maxConnectionsPerKey upgrades get 429, by IP or by a functio
   }
 })
 
-void t.test('a key function that fails answers 500, and no connection is counted', async (t) => {
+void t.test('a key function that throws causes a 500 and takes no slot', async (t) => {
   for (const failsAt of [1, 2, 3]) {
     let calls = 0
     const key = (): string => {
@@ -108,6 +119,9 @@ void t.test('a key function that fails answers 500, and no connection is counted
     calls = failsAt
     t.equal(await (await connect(t, server.url('/a'))).next(), 'open')
   }
+})
+
+void t.test('a key function that does not return a string causes a 500', async (t) => {
   for (const key of [async () => 'same', () => undefined, () => 1]) {
     const server = await start(t, { maxConnectionsPerKey: { max: 1, key: key as never } })
     const { statusCode, code } = (await refused(server.url('/a'))).json()
@@ -115,7 +129,7 @@ void t.test('a key function that fails answers 500, and no connection is counted
   }
 })
 
-void t.test('limits hold for simultaneous upgrades with slow hooks', async (t) => {
+void t.test('enforces the limit for concurrent upgrades with slow hooks', async (t) => {
   for (const phase of ['preHandler', 'onSend']) {
     let waiting = 0
     const { opened: all, open: release } = gate()
@@ -133,7 +147,7 @@ void t.test('limits hold for simultaneous upgrades with slow hooks', async (t) =
   }
 })
 
-void t.test('while the server closes, upgrades get 503 with Retry-After', async (t) => {
+void t.test('responds with 503 and Retry-After while the server is closing', async (t) => {
   const { opened, open: release } = gate()
   const { app } = buildApp(t)
   await app.register(websock, { closeTimeoutMs: HOUR })
@@ -158,7 +172,7 @@ void t.test('while the server closes, upgrades get 503 with Retry-After', async 
   await closing
 })
 
-void t.test('validateUpgrade answers in any handler, also without an upgrade', async (t) => {
+void t.test('validateUpgrade works in any handler, even for plain requests', async (t) => {
   const codeOf = async (request: FastifyRequest) =>
     ({ verdict: (await request.server.websock.validateUpgrade(request))?.code ?? null })
   const server = await startServer(t, (app) => {

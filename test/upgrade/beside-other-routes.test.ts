@@ -2,23 +2,28 @@ import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import { connect as connectHttp2, type ClientHttp2Session } from 'node:http2'
 import { Agent, get } from 'node:https'
+import { promisify } from 'node:util'
 import swagger from '@fastify/swagger'
 import type { FastifyReply, FastifyRequest, RouteOptions } from 'fastify'
 import fp from 'fastify-plugin'
 import t from 'tap'
 import websock, { type WebsocketHandler } from '../../src/index.ts'
-import { ask, connect, refused } from '../helpers/client.ts'
+import { ask, Client, connect, refused } from '../helpers/client.ts'
 import {
   connectRaw, connectRawTls, exchange, handshake, parseAnswers, text
 } from '../helpers/raw.ts'
-import { buildApp, echo, HTTPS, listen, startServer, type App } from '../helpers/server.ts'
+import {
+  buildApp, echo, HTTPS, listen, startServer, type App, type Teardown
+} from '../helpers/server.ts'
+import { until } from '../helpers/until.ts'
 
 const HOUR = 3_600_000
 const ours = { websocketHandler: echo }
 const { cert: ca } = HTTPS
 const big = Buffer.alloc(3 * 1024 * 1024, 'x')
 
-void t.test('registered in a child, the plugin leaves routes outside unchanged', async (t) => {
+/** Registers the plugin in an encapsulated context, next to ordinary routes outside it. */
+async function startEncapsulated (t: Teardown) {
   const { app } = buildApp(t)
   app.get('/outside', () => ({ page: true }))
   app.get('/big', (_request, reply) => reply.send(big))
@@ -28,7 +33,11 @@ void t.test('registered in a child, the plugin leaves routes outside unchanged',
     await child.register(websock, { closeTimeoutMs: HOUR, upgradeTimeoutMs: HOUR })
     child.get('/inside', ours)
   })
-  const server = await listen(app)
+  return listen(app)
+}
+
+void t.test('routes outside the plugin respond to upgrades and leak no socket', async (t) => {
+  const server = await startEncapsulated(t)
   const outside = await Promise.all(
     Array.from({ length: 50 }, () => refused(server.url('/outside')))
   )
@@ -37,21 +46,34 @@ void t.test('registered in a child, the plugin leaves routes outside unchanged',
   t.equal((await refused(server.url('/big'))).body.length, big.length)
   t.match(await refused(server.url('/refusing')), { status: 401, body: 'no' })
   t.equal((await refused(server.url('/nowhere'))).status, 404)
-  t.equal(await ask(t, server.url('/inside'), 'hi'), 'hi')
-  t.equal((await refused(server.url('/inside'), { origin: 'https://evil.example' })).status, 403)
-  const behind = await connectRaw(t, server.port)
-  behind.write('GET /big HTTP/1.1\r\nHost: a\r\n\r\n' + handshake('/inside'))
-  await behind.until(({ text }) => text.includes('xHTTP/1.1 101 '))
-  behind.socket.destroy()
-  const silent = await connectRaw(t, server.port)
-  silent.write(handshake('/outside', { Upgrade: 'h2c' }))
-  await silent.until(({ text }) => text.includes('}'))
-  const open = await new Promise((resolve) =>
-    app.server.getConnections((_error, count) => resolve(count)))
-  t.equal(open, 2, 'the open websocket, and the HTTP connection that is kept alive')
+  await until(async () => await countConnections(server.app) === 0, 'all sockets are closed')
 })
 
-void t.test('routes of @fastify/websocket work beside those of this plugin', async (t) => {
+void t.test('WebSocket routes work in an encapsulated context', async (t) => {
+  const server = await startEncapsulated(t)
+  t.equal(await ask(t, server.url('/inside'), 'hi'), 'hi')
+  t.equal((await refused(server.url('/inside'), { origin: 'https://evil.example' })).status, 403)
+})
+
+void t.test('an upgrade may be pipelined after a request outside the plugin', async (t) => {
+  const client = await connectRaw(t, (await startEncapsulated(t)).port)
+  client.write('GET /big HTTP/1.1\r\nHost: a\r\n\r\n' + handshake('/inside'))
+  await t.resolves(client.until(({ text }) => text.includes('xHTTP/1.1 101 ')))
+})
+
+void t.test('an h2c offer outside the plugin keeps its HTTP connection alive', async (t) => {
+  const server = await startEncapsulated(t)
+  const client = await connectRaw(t, server.port)
+  client.write(handshake('/outside', { Upgrade: 'h2c' }))
+  await client.until(({ text }) => text.includes('}'))
+  t.equal(await countConnections(server.app), 1)
+})
+
+function countConnections ({ server }: App): Promise<number> {
+  return promisify(server.getConnections).call(server)
+}
+
+void t.test('@fastify/websocket routes work alongside those of this plugin', async (t) => {
   const theirs = (socket: { on: any, send: any }) => {
     socket.on('message', (data: Buffer) => socket.send(data.toString()))
   }
@@ -83,14 +105,20 @@ void t.test('routes of @fastify/websocket work beside those of this plugin', asy
   for (const client of clients) t.strictSame(await client.closed, { code: 1012, reason: '' })
 })
 
-void t.test('injectWS opens our routes, closes both ends at once, and is refused', async (t) => {
+/** Builds an app that does not listen. `ends` records why each connection ended. */
+async function buildForInject (t: Teardown): Promise<{ app: App, ends: string[] }> {
   const { app } = buildApp(t)
   const ends: string[] = []
-  // A timer of an hour that keeps the process alive would keep this file from its end.
+  // If this timer kept the process alive, the test file would hang.
   await app.register(websock, { closeTimeoutMs: HOUR })
   app.get('/ws', { websocketHandler: { ...echo, terminate: ({ type }) => { ends.push(type) } } })
   app.get('/hooked', { preHandler: async (_request, reply) => reply.code(401).send(), ...ours })
   await app.ready()
+  return { app, ends }
+}
+
+void t.test('injectWS rejects with the status of a failed upgrade', async (t) => {
+  const { app } = await buildForInject(t)
   const evil = { headers: { origin: 'https://evil.example' } }
   for (const [path, request, status] of [
     ['/hooked', {}, 401], ['/nowhere', {}, 404], ['/ws', evil, 403]
@@ -98,22 +126,28 @@ void t.test('injectWS opens our routes, closes both ends at once, and is refused
     const message = `Unexpected server response: ${status}`
     await t.rejects(app.injectWS(path, request), { message })
   }
-  const signal = AbortSignal.timeout(20_000)
-  const [closing, open] = [await app.injectWS('/ws'), await app.injectWS('/ws')]
-  const answer = once(closing, 'message', { signal })
-  closing.send('hi')
-  t.equal(String((await answer)[0]), 'hi')
-  const closed = once(closing, 'close', { signal })
-  closing.close(4000)
-  t.equal((await closed)[0], 4000)
-  const shut = once(open, 'close', { signal })
+})
+
+void t.test('an injectWS client exchanges messages and closes without delay', async (t) => {
+  const { app, ends } = await buildForInject(t)
+  const client = new Client(await app.injectWS('/ws'))
+  t.equal(await client.ask('hi'), 'hi')
+  client.close(4000)
+  t.equal((await client.closed).code, 4000)
   await app.close()
-  t.equal((await shut)[0], 1012)
-  t.strictSame(ends, ['remote', 'shutdown'])
+  t.strictSame(ends, ['remote'])
+})
+
+void t.test('app.close() closes injectWS clients and rejects new ones', async (t) => {
+  const { app, ends } = await buildForInject(t)
+  const client = new Client(await app.injectWS('/ws'))
+  await app.close()
+  t.equal((await client.closed).code, 1012)
+  t.strictSame(ends, ['shutdown'])
   await t.rejects(app.injectWS('/ws'), { message: 'Unexpected server response: 503' })
 })
 
-void t.test('upgrades, refusals and plain requests work over TLS', async (t) => {
+async function startTls (t: Teardown): Promise<{ port: number, url: (path: string) => string }> {
   const { app } = buildApp(t, { fastify: { https: HTTPS } as object })
   await app.register(websock, { closeTimeoutMs: HOUR, upgradeTimeoutMs: HOUR })
   app.get('/ws', ours)
@@ -122,11 +156,23 @@ void t.test('upgrades, refusals and plain requests work over TLS', async (t) => 
     onRequest: async (_request, reply) => reply.code(403).send(big), websocketHandler: {}
   })
   const { port } = await listen(app)
-  const url = (path: string) => `wss://127.0.0.1:${port}${path}`
+  return { port, url: (path) => `wss://127.0.0.1:${port}${path}` }
+}
+
+void t.test('accepts an upgrade over TLS', async (t) => {
+  const { url } = await startTls(t)
   t.equal(await ask(t, url('/ws'), 'hi', { ca, origin: 'https://127.0.0.1' }), 'hi')
+})
+
+void t.test('delivers a complete rejection over TLS', async (t) => {
+  const { url } = await startTls(t)
   const refusal = await refused(url('/ws'), { ca, origin: 'https://evil.example' })
   t.match(refusal, { status: 403, headers: { connection: 'close' } })
   t.equal((await refused(url('/big'), { ca })).body.length, big.length)
+})
+
+void t.test('handles h2c offers over TLS as plain requests', async (t) => {
+  const { port } = await startTls(t)
   const agent = new Agent({ ca, keepAlive: true, maxSockets: 1 })
   t.teardown(() => agent.destroy())
   const headers = { Connection: 'Upgrade, HTTP2-Settings', Upgrade: 'h2c' }
@@ -142,7 +188,7 @@ void t.test('upgrades, refusals and plain requests work over TLS', async (t) => 
   t.match(parseAnswers(raw.text), [page, page])
 })
 
-void t.test('an HTTP/2 request for a websocket route is answered', async (t) => {
+void t.test('responds to HTTP/2 requests for a WebSocket route', async (t) => {
   for (const kind of ['TLS', 'clear'] as const) {
     const fastify = { http2: true, ...kind === 'TLS' && { https: { ...HTTPS, allowHTTP1: true } } }
     const { app } = buildApp(t, { fastify: fastify as object })
@@ -179,7 +225,7 @@ async function request (session: ClientHttp2Session, path: string, method = 'GET
   }
 }
 
-void t.test('@fastify/swagger lists no route that has only a websocketHandler', async (t) => {
+void t.test('@fastify/swagger omits routes that have only a websocketHandler', async (t) => {
   for (const isFirst of [false, true]) {
     const { app } = buildApp(t)
     if (isFirst) await app.register(swagger, { openapi: {} })
@@ -193,7 +239,7 @@ void t.test('@fastify/swagger lists no route that has only a websocketHandler', 
     await app.ready()
     const { paths } = (app as unknown as { swagger: () => { paths: object } }).swagger()
     t.strictSame(Object.keys(paths).sort(), ['/both', '/shown'])
-    t.strictSame(Object.keys(schema), ['querystring'], 'the schema of the application is not changed')
+    t.strictSame(Object.keys(schema), ['querystring'], 'the schema is not modified')
   }
 })
 
@@ -229,7 +275,7 @@ void t.test('another plugin may wrap the handlers of routes', async (t) => {
   }
 })
 
-void t.test('hooks that another plugin adds to a route later run in their order', async (t) => {
+void t.test('runs route hooks that another plugin adds later, in order', async (t) => {
   const { app } = buildApp(t)
   const calls: string[] = []
   await app.register(websock, { checkOrigin: () => { calls.push('request checks'); return true } })
@@ -262,7 +308,7 @@ void t.test('hooks that another plugin adds to a route later run in their order'
   t.strictSame(calls, ['onRequest', 'onRequest', 'request checks', 'onSend', 'onSend', 'init'])
 })
 
-void t.test('no 101 is written into an answer that a hook has begun', async (t) => {
+void t.test('does not write a 101 into a response that a hook has started', async (t) => {
   const phases = ['onRequest', 'preHandler', 'onSend'] as const
   const server = await startServer(t, (app) => {
     for (const phase of phases) {
@@ -283,7 +329,7 @@ void t.test('no 101 is written into an answer that a hook has begun', async (t) 
   }
 })
 
-void t.test('attachValidation lets no invalid request into init', async (t) => {
+void t.test('attachValidation does not let an invalid request reach init', async (t) => {
   const inits: unknown[] = []
   const server = await startServer(t, (app) => app.get('/:n', {
     attachValidation: true,
@@ -291,7 +337,11 @@ void t.test('attachValidation lets no invalid request into init', async (t) => {
     handler: (request: FastifyRequest) =>
       `plain ${(request.validationError as { statusCode?: number } | undefined)?.statusCode}`,
     websocketHandler: {
-      init: ({ params }, ws) => { inits.push(params); return ws.push('open') }
+      init: ({ params }, ws) => {
+        // Copied, because Fastify's params object has a prototype of its own.
+        inits.push({ ...params as object })
+        return ws.push('open')
+      }
     } satisfies WebsocketHandler
   } as never))
   t.match((await refused(server.url('/x'))).json(), { statusCode: 400, code: 'FST_ERR_VALIDATION' })

@@ -17,20 +17,19 @@ const schema = {
   headers: Type.Object({ 'x-level': Type.Optional(Type.Integer()) })
 }
 
-/** `look` is a hook of each route. */
-function start (t: Teardown, look: (request: FastifyRequest) => Promise<void> = async () => {}) {
+/** Starts a server that calls `hook` in the onRequest and preValidation phases. */
+function start (t: Teardown, hook: (request: FastifyRequest) => Promise<void> = async () => {}) {
   return startServer(t, (app) => {
-    for (const phase of ['onRequest', 'preValidation'] as const) app.addHook(phase, look)
+    for (const phase of ['onRequest', 'preValidation'] as const) app.addHook(phase, hook)
     app.get('/ws', { websocketHandler: {} })
     app.get('/both', { websocketHandler: {}, handler: () => 'plain' })
-    app.get('/spoken', {
+    app.get('/versioned', {
       websocketOptions: { subprotocols: ['v2', 'v1'], requireSubprotocol: true },
       websocketHandler: {}
     })
     app.get('/deflate', { websocketOptions: { compress: true }, websocketHandler: {} })
     app.get('/typed/:id', { schema, websocketHandler: {} })
-    // With an hour for `closeTimeoutMs`, a socket that ends within the 20 s of a test was ended by
-    // the answer.
+    // With these timeouts, a socket that closes during a test was closed by the response.
   }, { websock: { closeTimeoutMs: HOUR, upgradeTimeoutMs: HOUR } })
 }
 
@@ -40,7 +39,7 @@ const NO_SUBPROTOCOL = 'FST_WEBSOCK_NO_SUBPROTOCOL'
 const offer = (path: string, protocols: string): string =>
   handshake(path, { 'Sec-WebSocket-Protocol': protocols })
 
-const REFUSALS: ReadonlyArray<
+const REJECTIONS: ReadonlyArray<
   readonly [bytes: string | Buffer, status: number, code: string, message?: string]
 > = [
   [handshake('/both', { 'Sec-WebSocket-Version': '8' }), 426, 'FST_WEBSOCK_UNSUPPORTED_VERSION'],
@@ -53,9 +52,9 @@ const REFUSALS: ReadonlyArray<
     403, 'FST_WEBSOCK_ORIGIN_REFUSED', 'Origin https://evil.example is not allowed here: ' +
       '`checkOrigin` is true, and the host of this request is 127.0.0.1'
   ],
-  [offer('/spoken', 'v3, v4'), 400, NO_SUBPROTOCOL, 'these subprotocols is required: v2, v1'],
-  [offer('/spoken', 'V2'), 400, NO_SUBPROTOCOL],
-  [handshake('/spoken'), 400, NO_SUBPROTOCOL],
+  [offer('/versioned', 'v3, v4'), 400, NO_SUBPROTOCOL, 'these subprotocols is required: v2, v1'],
+  [offer('/versioned', 'V2'), 400, NO_SUBPROTOCOL],
+  [handshake('/versioned'), 400, NO_SUBPROTOCOL],
   [offer('/ws', 'a, b, a'), 400, BAD, 'Sec-WebSocket-Protocol must be a list of different tokens'],
   // A non-breaking space is white space in Unicode.
   [Buffer.from(offer('/ws', 'a\u00a0'), 'latin1'), 400, BAD],
@@ -68,13 +67,13 @@ const REFUSALS: ReadonlyArray<
   [handshake('/nowhere'), 404, '', 'Route GET:/nowhere not found']
 ]
 
-void t.test('an invalid upgrade is answered, and its socket is closed', async (t) => {
+void t.test('responds to an invalid upgrade with an error and closes the socket', async (t) => {
   type Verdict = Awaited<ReturnType<typeof server.app.websock.validateUpgrade>>
   const verdicts: Verdict[] = []
   const server: TestServer = await start(t, async (request) => {
     verdicts.push(await server.app.websock.validateUpgrade(request))
   })
-  for (const [bytes, status, code, message = ''] of REFUSALS) {
+  for (const [bytes, status, code, message = ''] of REJECTIONS) {
     for (const frames of ['', text('early')]) {
       verdicts.length = 0
       const packet = Buffer.concat([Buffer.from(bytes as string), Buffer.from(frames as string)])
@@ -91,6 +90,11 @@ void t.test('an invalid upgrade is answered, and its socket is closed', async (t
       t.strictSame([...new Set(verdicts.map((verdict) => verdict?.code))], known, name)
     }
   }
+  t.strictSame(server.logs, [], 'a rejected upgrade is not logged as a warning')
+})
+
+void t.test('rejects each malformed handshake of the hostile suite', async (t) => {
+  const server = await start(t)
   for (const { name, send, expected } of refusals) {
     const peer = new Peer({ host: '127.0.0.1', port: server.port, path: '/ws', deflate: false })
     t.teardown(() => peer.destroy())
@@ -98,10 +102,10 @@ void t.test('an invalid upgrade is answered, and its socket is closed', async (t
     await peer.until(() => false)
     t.equal(peer.received, expected, name)
   }
-  t.strictSame(server.logs, [], 'a refused upgrade is not logged as a warning')
+  t.strictSame(server.logs, [], 'a rejected upgrade is not logged as a warning')
 })
 
-void t.test("a plain GET gets 426, or the answer of the route's handler", async (t) => {
+void t.test("a plain GET receives 426, or the response of the route's handler", async (t) => {
   const server = await start(t)
   const none = { 'Sec-WebSocket-Key': undefined, 'Sec-WebSocket-Version': undefined }
   for (const headers of [
@@ -125,17 +129,23 @@ void t.test("a plain GET gets 426, or the answer of the route's handler", async 
     client.bytes = Buffer.alloc(0)
     client.write(handshake('/both', headers))
     await client.until(({ text }) => text.includes('plain'))
-    t.match(parseAnswers(client.text), [{ status: 200, body: 'plain' }], 'TCP is used again')
+    t.match(parseAnswers(client.text), [{ status: 200, body: 'plain' }], 'keep-alive works')
   }
 })
 
-void t.test('a client that asks to close gets its 426 and is closed, also for HEAD', async (t) => {
+void t.test('a plain GET with Connection: close is closed after its 426', async (t) => {
   const server = await start(t)
   const upgrade = { status: 426, headers: { upgrade: ['websocket'] } }
   const close = { Connection: 'close', Upgrade: undefined }
   for (const bytes of [handshake('/ws', close), 'GET /ws HTTP/1.0\r\nHost: a\r\n\r\n']) {
     t.match(await exchange(t, server.port, bytes), upgrade)
   }
+})
+
+void t.test('a HEAD request is handled like a plain GET', async (t) => {
+  const server = await start(t)
+  const upgrade = { status: 426, headers: { upgrade: ['websocket'] } }
+  const close = { Connection: 'close', Upgrade: undefined }
   for (const headers of [close, { Connection: 'upgrade, close' }]) {
     const ask = (path: string) =>
       exchange(t, server.port, handshake(path, headers, `HEAD ${path} HTTP/1.1`))
@@ -144,7 +154,7 @@ void t.test('a client that asks to close gets its 426 and is closed, also for HE
   }
 })
 
-void t.test('headers are lists; the order of the server selects the subprotocol', async (t) => {
+void t.test('parses header lists and selects the subprotocol in server order', async (t) => {
   const server = await startServer(t, (app) => app.get('/ws', {
     websocketOptions: { subprotocols: ['v2', 'v1'] },
     websocketHandler: { init: (_args, ws) => ws.push(String(ws.subprotocol)) }
@@ -173,7 +183,7 @@ void t.test('headers are lists; the order of the server selects the subprotocol'
   }
 })
 
-void t.test('the socket of a refused client is destroyed after closeTimeoutMs', async (t) => {
+void t.test("destroys a rejected client's socket after closeTimeoutMs", async (t) => {
   const server = await startServer(t, (app) => {
     app.get('/ws', { websocketOptions: { closeTimeoutMs: 60 }, websocketHandler: {} })
     app.get('/hook', {
@@ -182,7 +192,7 @@ void t.test('the socket of a refused client is destroyed after closeTimeoutMs', 
       websocketHandler: {}
     })
   }, { websock: { closeTimeoutMs: HOUR } })
-  for (const [bytes, leastMs] of [
+  for (const [bytes, minMs] of [
     [handshake('/ws', { Origin: 'https://evil.example' }), 60], [handshake('/hook'), 120]
   ] as const) {
     const opened = once(server.app.server, 'connection') as Promise<[Socket]>
@@ -193,7 +203,7 @@ void t.test('the socket of a refused client is destroyed after closeTimeoutMs', 
     client.write(bytes)
     await closed
     t.ok(client.status === 403 || client.status === 503)
-    t.ok(performance.now() - from >= leastMs - 5, 'until then it is read')
+    t.ok(performance.now() - from >= minMs - 5, 'the socket stays open until then')
   }
 })
 

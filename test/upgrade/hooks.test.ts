@@ -45,31 +45,32 @@ const teapot = () => Object.assign(new Error('no tea'), { statusCode: 418, code:
 const answer = (reply: FastifyReply) =>
   reply.code(402).header('x-by', 'hook').header('set-cookie', ['a=1', 'b=2']).send({ pay: 'up' })
 
-const ANSWERS: Readonly<Record<string, readonly [hook: Hook, isAsync?: true]>> = {
-  answers: [(_request, reply) => { answer(reply) }],
-  'answers later': [(_request, reply) => { setImmediate(() => answer(reply)) }],
-  'answers and returns the reply': [(_request, reply) => answer(reply), true],
-  'writes by itself': [(_request, reply) => {
+const RESPONDERS: Readonly<Record<string, readonly [hook: Hook, isAsync?: true]>> = {
+  responds: [(_request, reply) => { answer(reply) }],
+  'responds later': [(_request, reply) => { setImmediate(() => answer(reply)) }],
+  'responds and returns the reply': [(_request, reply) => answer(reply), true],
+  'writes to reply.raw': [(_request, reply) => {
     reply.hijack()
     reply.raw.writeHead(402, { 'x-by': 'hook', 'set-cookie': ['a=1', 'b=2'] }).end('{"pay":"up"}')
   }]
 }
 
-const FAILURES: typeof ANSWERS = {
+const FAILURES: typeof RESPONDERS = {
   throws: [() => { throw teapot() }],
   fails: [(_request, _reply, next) => next(teapot())],
   rejects: [() => { throw teapot() }, true]
 }
 const TEAPOT = { statusCode: 418, code: 'TEA', message: 'no tea' }
 
-void t.test('an answer of a hook is the answer to the upgrade, in each phase', async (t) => {
+void t.test('a hook in any phase can respond to the upgrade or fail it', async (t) => {
   for (const phase of [...PHASES, 'onSend']) {
-    const hows = Object.entries(phase === 'onSend' ? FAILURES : { ...ANSWERS, ...FAILURES })
+    const behaviours =
+      Object.entries(phase === 'onSend' ? FAILURES : { ...RESPONDERS, ...FAILURES })
     for (const place of PLACES) {
-      for (const [how, [hook, isAsync = false]] of hows) {
+      for (const [how, [hook, isAsync = false]] of behaviours) {
         const name = `${phase} ${place} ${how}`
         let calls = 0
-        // An onSend hook runs for the 101, and again for the answer.
+        // An onSend hook runs for the 101, and again for the error response.
         const first: Hook = (...args) => (++calls === 1 ? hook(...args) : args[2]())
         const server = await start(t, phase, place, buildHook(phase, first, isAsync))
         const reply = await refused(server.url('/api/ws'))
@@ -85,53 +86,66 @@ void t.test('an answer of a hook is the answer to the upgrade, in each phase', a
   }
 })
 
-void t.test('hooks run once and in order, and init after them', async (t) => {
-  for (const refusing of ['', 'upgrade', 'handler']) {
-    const calls: string[] = []
-    const { app } = buildApp(t)
-    const hooksOf = (place: string) =>
-      Object.fromEntries(
-        [...PHASES, 'preSerialization', 'onSend', 'onError', 'onResponse'].map((phase) =>
-          [phase, buildHook(phase, () => { calls.push(`${phase} ${place}`) }, true)])
-      )
-    const addAll = (instance: App, place: string) => {
-      for (const [phase, hook] of Object.entries(hooksOf(place))) {
-        instance.addHook(phase as 'onRequest', hook)
-      }
+/** Starts a server that records the calls of every hook, in four places each. */
+async function startRecordingHooks (t: Teardown) {
+  const calls: string[] = []
+  const { app } = buildApp(t)
+  const hooksOf = (place: string) =>
+    Object.fromEntries(
+      [...PHASES, 'preSerialization', 'onSend', 'onError', 'onResponse'].map((phase) =>
+        [phase, buildHook(phase, () => { calls.push(`${phase} ${place}`) }, true)])
+    )
+  const addAll = (instance: App, place: string) => {
+    for (const [phase, hook] of Object.entries(hooksOf(place))) {
+      instance.addHook(phase as 'onRequest', hook)
     }
-    addAll(app, 'before')
-    await app.register(websock, { maxConnections: 1 })
-    addAll(app, 'after')
-    await app.register(async (child) => {
-      addAll(child as App, 'child')
-      child.setErrorHandler((error: Error & { statusCode: number }, _request, reply) => {
-        reply.code(error.statusCode).send({ said: error.message })
-      })
-      child.get('/ws', {
-        ...hooksOf('route'),
-        websocketHandler: { init: (_args, ws) => { calls.push('init'); return ws.push('open') } }
-      })
-      child.get('/other', { websocketHandler: {} })
-    })
-    const server = await listen(app)
-    const all = (...phases: string[]) =>
-      phases.flatMap((phase) =>
-        ['before', 'after', 'child', 'route'].map((place) => `${phase} ${place}`))
-    if (refusing === '') {
-      await (await connect(t, server.url('/ws'))).next()
-      t.strictSame(calls, [...all(...PHASES, 'onSend'), 'init'])
-      continue
-    }
-    if (refusing === 'handler') await connect(t, server.url('/other'))
-    calls.length = 0
-    const options = refusing === 'upgrade' ? { origin: 'http://evil.example' } : {}
-    t.equal((await refused(server.url('/ws'), options)).status, refusing === 'upgrade' ? 403 : 503)
-    const before = refusing === 'upgrade' ? ['onRequest'] : PHASES
-    t.strictSame(calls, all(...before, 'onError', 'preSerialization', 'onSend', 'onResponse'))
   }
+  addAll(app, 'before')
+  await app.register(websock, { maxConnections: 1 })
+  addAll(app, 'after')
+  await app.register(async (child) => {
+    addAll(child as App, 'child')
+    child.setErrorHandler((error: Error & { statusCode: number }, _request, reply) => {
+      reply.code(error.statusCode).send({ said: error.message })
+    })
+    child.get('/ws', {
+      ...hooksOf('route'),
+      websocketHandler: { init: (_args, ws) => { calls.push('init'); return ws.push('open') } }
+    })
+    child.get('/other', { websocketHandler: {} })
+  })
+  return { calls, ...await listen(app) }
+}
+
+/** The calls that `startRecordingHooks` records for these phases. */
+function callsOf (...phases: string[]): string[] {
+  const places = ['before', 'after', 'child', 'route']
+  return phases.flatMap((phase) => places.map((place) => `${phase} ${place}`))
+}
+
+const ERROR_PHASES = ['onError', 'preSerialization', 'onSend', 'onResponse']
+
+void t.test('runs each hook once and in order, and then init', async (t) => {
+  const { calls, url } = await startRecordingHooks(t)
+  await (await connect(t, url('/ws'))).next()
+  t.strictSame(calls, [...callsOf(...PHASES, 'onSend'), 'init'])
 })
 
-void t.test('the nearest error handler answers every refusal', async (t) => {
+void t.test('checks the origin right after the onRequest hooks', async (t) => {
+  const { calls, url } = await startRecordingHooks(t)
+  t.equal((await refused(url('/ws'), { origin: 'http://evil.example' })).status, 403)
+  t.strictSame(calls, callsOf('onRequest', ...ERROR_PHASES))
+})
+
+void t.test('checks maxConnections after the preHandler hooks', async (t) => {
+  const { calls, url } = await startRecordingHooks(t)
+  await connect(t, url('/other'))
+  calls.length = 0
+  t.equal((await refused(url('/ws'))).status, 503)
+  t.strictSame(calls, callsOf(...PHASES, ...ERROR_PHASES))
+})
+
+void t.test('rejections go through the nearest error handler', async (t) => {
   const server = await startServer(t, async (app) => {
     app.setErrorHandler((error: Error & { code: string }, _request, reply) => {
       reply.code(499).send(`root ${error.code}`)
@@ -164,7 +178,7 @@ void t.test('the nearest error handler answers every refusal', async (t) => {
   t.strictSame([plain.status, plain.headers.get('upgrade')], [499, 'websocket'], 'headers are kept')
 })
 
-void t.test('a body of 3 MiB is complete, also for a client that has sent frames', async (t) => {
+void t.test('delivers a 3 MiB error body in full, even after early frames', async (t) => {
   const whole = 'x'.repeat(3 * 1024 * 1024)
   const chunks = Array.from({ length: 48 }, () => Buffer.alloc(64 * 1024, 'x'))
   for (const body of [() => Readable.from(chunks), () => Buffer.from(whole)]) {
@@ -179,7 +193,7 @@ void t.test('a body of 3 MiB is complete, also for a client that has sent frames
   }
 })
 
-void t.test('headers and cookies of hooks are on the 101, if they are valid', async (t) => {
+void t.test('the 101 carries the headers and cookies that hooks have set', async (t) => {
   const { app } = buildApp(t)
   await app.register(cookie)
   await app.register(websock)
@@ -214,7 +228,7 @@ void t.test('headers and cookies of hooks are on the 101, if they are valid', as
   ])
 })
 
-void t.test('a header that HTTP does not allow answers 500', async (t) => {
+void t.test('responds with 500 if a hook sets an invalid header', async (t) => {
   for (const [name, value] of [
     ['x-split', 'a\r\nx-evil: 1'],
     ['x-list', ['good', 'a\nx-evil: 1']],

@@ -7,9 +7,10 @@ import type { CheckOrigin } from '../../src/index.ts'
 /** An Origin, whether it may connect, and other headers. */
 type Row = readonly [origin: string | undefined, passes: boolean, headers?: Record<string, string>]
 
-const words = (text: string): string[] => text.trim().split(/\s+/)
-const pass = (text: string): Row[] => words(text).map((origin) => [origin, true])
-const fail = (text: string): Row[] => words(text).map((origin) => [origin, false])
+/** The tables list origins separated by whitespace. */
+const splitList = (text: string): string[] => text.trim().split(/\s+/)
+const pass = (text: string): Row[] => splitList(text).map((origin) => [origin, true])
+const fail = (text: string): Row[] => splitList(text).map((origin) => [origin, false])
 
 /** Sends an upgrade request for each row, with exactly its header lines. */
 async function check (
@@ -41,7 +42,7 @@ const HOSTS: ReadonlyArray<readonly [host: string, origin: string, passes: boole
   ['xn--bcher-kva.example', 'https://xn--bcher-kva.example', true]
 ]
 
-void t.test('by default pages of the own host may connect, on any scheme and port', async (t) => {
+void t.test('by default allows origins on the same host, with any scheme and port', async (t) => {
   const rows: Row[] = [
     [undefined, true],
     ...pass(`https://example.com http://example.com http://example.com:8080 HTTPS://EXAMPLE.COM
@@ -119,15 +120,16 @@ const LISTS: ReadonlyArray<readonly [list: string, passes: string, fails: string
   ]
 ]
 
-void t.test('with a list, only its origins are allowed, not the own host', async (t) => {
+void t.test('an array allows only its origins, not implicitly the same host', async (t) => {
   for (const [list, passes, fails] of LISTS) {
-    await check(t, words(list), [[undefined, true], ['', false], ...pass(passes), ...fail(fails)])
+    const rows: Row[] = [[undefined, true], ['', false], ...pass(passes), ...fail(fails)]
+    await check(t, splitList(list), rows)
   }
   await check(t, [], [[undefined, true], ...fail('https://example.com http://127.0.0.1')])
 })
 
-void t.test('an entry that could never match is refused at start', async (t) => {
-  const entries = words(`example.com *.example.com https://example.com/ https://example.com/path
+void t.test('rejects an entry that could never match at startup', async (t) => {
+  const entries = splitList(`example.com *.example.com https://example.com/ https://example.com/path
     https://a@example.com // https:// //* https://* //a.*.com //*.*.com //*example.com
     //example.com:99999`)
   for (const entry of [...entries, '', '//exam ple.com']) {
@@ -136,7 +138,7 @@ void t.test('an entry that could never match is refused at start', async (t) => 
   }
 })
 
-void t.test('a function decides about every origin', async (t) => {
+void t.test('a function decides for each origin', async (t) => {
   const isGood = (origin: string): boolean => origin === 'https://good.example' || origin === 'null'
   const rows: Row[] = [
     [undefined, true],
@@ -151,7 +153,7 @@ void t.test('a function decides about every origin', async (t) => {
   ])
 })
 
-void t.test('a function that fails, or returns no boolean, refuses the upgrade', async (t) => {
+void t.test('rejects the upgrade if the function throws or does not return true', async (t) => {
   const raise = (error: unknown): never => { throw error }
   const withStatus = Object.assign(new Error('broken'), { statusCode: 451 })
   const rows = [
@@ -174,7 +176,7 @@ void t.test('a function that fails, or returns no boolean, refuses the upgrade',
   }
 })
 
-void t.test('the own host is X-Forwarded-Host behind a trusted proxy, else Host', async (t) => {
+void t.test('compares with X-Forwarded-Host behind a trusted proxy, otherwise Host', async (t) => {
   const headers = { Host: 'internal', 'X-Forwarded-Host': 'public.example' }
   for (const trustProxy of [true, false, '10.0.0.1']) {
     await check(t, true, [
@@ -184,9 +186,12 @@ void t.test('the own host is X-Forwarded-Host behind a trusted proxy, else Host'
   }
 })
 
-void t.test('checkOrigin: false allows any origin, and is logged at start', async (t) => {
+void t.test('checkOrigin: false allows any origin', async (t) => {
   const rows: Row[] = [[undefined, true], ...pass('https://evil.example null'), ['x y', true]]
   await check(t, false, rows)
+})
+
+void t.test('logs a warning at startup only for checkOrigin: false', async (t) => {
   const server = await startServer(t, () => {}, { websock: { checkOrigin: false } })
   t.match(server.logs, [{ level: 40, msg: /checkOrigin is false/ }])
   t.equal(server.logs.length, 1)
@@ -194,7 +199,7 @@ void t.test('checkOrigin: false allows any origin, and is logged at start', asyn
   t.strictSame(without.logs, [])
 })
 
-void t.test('a route may have its own checkOrigin', async (t) => {
+void t.test('a route can override checkOrigin', async (t) => {
   const server = await startServer(t, (app) => {
     app.get('/plugin', { websocketHandler: {} })
     app.get('/open', { websocketOptions: { checkOrigin: false }, websocketHandler: {} })
@@ -209,7 +214,11 @@ void t.test('a route may have its own checkOrigin', async (t) => {
     const refusal = await refused(server.url(path), { origin: `https://${name}.example` })
     t.equal(refusal.status, 403, path)
   }
+})
+
+void t.test('truncates a long origin in the error message', async (t) => {
+  const server = await startServer(t, (app) => app.get('/ws', { websocketHandler: {} }))
   const Origin = `https://${'e'.repeat(5000)}.example`
-  const answer = await exchange(t, server.port, handshake('/list', { Origin }))
+  const answer = await exchange(t, server.port, handshake('/ws', { Origin }))
   t.match(answer, { status: 403, body: /Origin https:\/\/e{192} is not allowed here/ })
 })

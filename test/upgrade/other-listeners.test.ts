@@ -11,7 +11,7 @@ const HOUR = 3_600_000
 const ours = { websocketHandler: echo }
 const EVIL = { origin: 'https://evil.example' }
 
-/** An app with another 'upgrade' listener, which answers 499. */
+/** Starts an app with another 'upgrade' listener, which responds with 499. */
 async function start (
   t: Teardown, build: (app: App) => unknown, { fastify = {}, isBefore = false } = {}
 ) {
@@ -28,7 +28,7 @@ async function start (
   return { hooks, ...await listen(app) }
 }
 
-/** Paths whose upgrades belong to a route of this plugin, and others. */
+/** Requests that match a route of this plugin. Those in FOREIGN do not. */
 const OWNED: ReadonlyArray<readonly [path: string, headers?: Record<string, string>]> = [
   ['/rooms/1'], ['/rooms/1?a=b'], ['/rooms/'], ['/all/of/it'], ['/outer/inner'], ['/outer/inner/'],
   ['/host', { host: 'a.example' }], ['/version', { 'accept-version': '1.x' }]
@@ -39,7 +39,7 @@ const FOREIGN: typeof OWNED = [
   ['/host', { host: 'b.example' }], ['/version', { 'accept-version': '2.x' }]
 ]
 
-void t.test('an upgrade belongs to the route that Fastify finds for it', async (t) => {
+void t.test('handles only the upgrades that Fastify routes to a WebSocket route', async (t) => {
   const server = await start(t, async (app) => {
     app.get('/rooms/:room', ours)
     app.get('/rooms/plain', () => 'plain')
@@ -61,7 +61,7 @@ void t.test('an upgrade belongs to the route that Fastify finds for it', async (
   t.equal(server.hooks.length, OWNED.length, 'no hook runs for an upgrade of another listener')
 })
 
-void t.test('the lookup uses the router options and rewriteUrl', async (t) => {
+void t.test('route matching respects the router options and rewriteUrl', async (t) => {
   const rewriteUrl = ({ url = '/', method }: IncomingMessage): string =>
     method === 'GET' ? url.replace(/^\/v1/, '') : url
   const kind = {
@@ -119,7 +119,7 @@ void t.test('upgrades to other protocols go to the other listeners, in either or
   }
 })
 
-void t.test('an upgrade that no listener answers ends in time, and at app.close()', async (t) => {
+void t.test('closes an unanswered upgrade on timeout and on app.close()', async (t) => {
   for (const how of ['time', 'close'] as const) {
     const { app } = buildApp(t)
     const upgradeTimeoutMs = how === 'time' ? 30 : HOUR
@@ -134,7 +134,7 @@ void t.test('an upgrade that no listener answers ends in time, and at app.close(
   }
 })
 
-void t.test('an unanswered upgrade that comes while the server closes is destroyed', async (t) => {
+void t.test('destroys an unanswered upgrade that arrives during shutdown', async (t) => {
   const { app } = buildApp(t)
   await app.register(websock, { upgradeTimeoutMs: HOUR, closeTimeoutMs: 30 })
   const [entered, closing] = [gate(), gate()]
@@ -153,7 +153,8 @@ void t.test('an unanswered upgrade that comes while the server closes is destroy
   t.match(raw.text, /done$/)
 })
 
-void t.test('an upgrade that a listener answers stays open; a reset does no harm', async (t) => {
+/** Starts an app with another listener, which accepts only upgrades of `/kept`. */
+async function startWithSelectiveListener (t: Teardown) {
   const { app } = buildApp(t)
   await app.register(websock, { upgradeTimeoutMs: 300 })
   const sockets = new Map<string, Duplex>()
@@ -165,18 +166,28 @@ void t.test('an upgrade that a listener answers stays open; a reset does no harm
     if (url === '/kept') socket.write('HTTP/1.1 101 Switching Protocols\r\nUpgrade: other\r\n\r\n')
   })
   app.get('/ws', ours)
-  const server = await listen(app)
+  return { server: await listen(app), sockets, closed }
+}
+
+void t.test('an upgrade that another listener accepts outlives the timeout', async (t) => {
+  const { server, sockets, closed } = await startWithSelectiveListener(t)
   const kept = (await connectRaw(t, server.port)).write(handshake('/kept'))
   await kept.until(({ text }) => text.endsWith('\r\n\r\n'))
   await (await connectRaw(t, server.port)).write(handshake('/ignored')).ended
   sockets.get('/kept')?.write('still here')
   await kept.until(({ text }) => text.endsWith('still here'))
+  await until(() => closed.length > 0, 'the ignored socket is closed')
+  t.strictSame(closed, ['/ignored'])
+  // The listener owns the socket, so the test must close it.
+  sockets.get('/kept')?.destroy()
+})
+
+void t.test('survives a TCP reset while another listener holds the socket', async (t) => {
+  const { server, sockets, closed } = await startWithSelectiveListener(t)
   const reset = (await connectRaw(t, server.port)).write(handshake('/reset'))
   await until(() => sockets.has('/reset'), 'the listener is not called')
   reset.socket.resetAndDestroy()
   await until(() => closed.includes('/reset'), 'the socket is not closed')
-  t.strictSame(closed, ['/ignored', '/reset'])
+  t.strictSame(closed, ['/reset'])
   t.equal(await ask(t, server.url('/ws'), 'hi'), 'hi')
-  // The listener owns the socket, so the test must end it.
-  sockets.get('/kept')?.destroy()
 })

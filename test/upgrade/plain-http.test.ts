@@ -42,12 +42,12 @@ const JSON_BODY = 'Content-Type: application/json'
 const post = (json: string): Buffer =>
   h2c('POST /post', [JSON_BODY, `Content-Length: ${Buffer.byteLength(json)}`], json)
 
-const answers = async (client: RawClient, count: number) => {
+const waitForResponses = async (client: RawClient, count: number) => {
   await client.until(({ text }) => parseAnswers(text).length === count && text.endsWith('}'))
   return parseAnswers(client.text)
 }
 
-void t.test('a request for another upgrade gets the same answer as without Upgrade', async (t) => {
+void t.test('handles a request that offers another protocol as plain HTTP', async (t) => {
   const server = await start(t)
   const chunked = '5\r\n{"a":\r\n2\r\n1}\r\n0\r\n\r\n'
   const asked = { 'Content-Type': 'application/json', 'Content-Length': '2' }
@@ -70,28 +70,42 @@ void t.test('a request for another upgrade gets the same answer as without Upgra
   ]
   for (const [bytes, status, body] of rows) {
     const client = (await connectRaw(t, server.port)).write(bytes)
-    const [answer] = await answers(client, 1)
+    const [answer] = await waitForResponses(client, 1)
     t.equal(answer?.status, status, bytes.toString('latin1', 0, 400))
     t.ok(answer?.body.includes(body))
     // Fastify closes the connection after a body that it could not read.
     if (body === 'FST_ERR_CTP_INVALID_JSON_BODY') continue
     client.write(h2c('GET /ip'))
-    const [, next] = await answers(client, 2)
+    const [, next] = await waitForResponses(client, 2)
     t.equal(next?.body, '{"ip":"127.0.0.1","hostname":"127.0.0.1"}', 'TCP is kept alive')
   }
+})
+
+void t.test('supports Expect: 100-continue in an h2c offer', async (t) => {
+  const server = await start(t)
   const expecting = (await connectRaw(t, server.port)).write(
     h2c('POST /post', [JSON_BODY, 'Content-Length: 2', 'Expect: 100-continue'])
   )
   await expecting.until(({ text }) => text.startsWith('HTTP/1.1 100 Continue\r\n\r\n'))
   expecting.write('{}')
-  t.equal((await answers(expecting, 2))[1]?.status, 200, 'Expect: 100-continue')
-  const old = 'GET /page HTTP/1.0\r\nConnection: upgrade\r\nUpgrade: h2c\r\n\r\n'
-  t.match(await exchange(t, server.port, old), { status: 200, body: '{"page":"0"}' })
-  await server.app.close()
-  await t.resolves(expecting.ended, 'it does not delay app.close()')
+  t.equal((await waitForResponses(expecting, 2))[1]?.status, 200)
 })
 
-void t.test('fifty requests and a websocket share one connection, without a warning', async (t) => {
+void t.test('handles an h2c offer over HTTP/1.0', async (t) => {
+  const server = await start(t)
+  const request = 'GET /page HTTP/1.0\r\nConnection: upgrade\r\nUpgrade: h2c\r\n\r\n'
+  t.match(await exchange(t, server.port, request), { status: 200, body: '{"page":"0"}' })
+})
+
+void t.test('an idle connection that offered h2c does not delay app.close()', async (t) => {
+  const server = await start(t)
+  const client = (await connectRaw(t, server.port)).write(post('{}'))
+  await waitForResponses(client, 1)
+  await server.app.close()
+  await t.resolves(client.ended)
+})
+
+void t.test('50 requests and an upgrade share one socket without leaking listeners', async (t) => {
   const server = await start(t)
   const warnings = watchProcess(t, 'warning')
   const opened = once(server.app.server, 'connection') as Promise<[Socket]>
@@ -100,7 +114,7 @@ void t.test('fifty requests and a websocket share one connection, without a warn
   for (let i = 0; i < 50; i++) {
     const plain = `GET /page HTTP/1.1\r\nHost: a\r\nX-N: ${i}\r\n\r\n`
     client.write(i % 2 === 0 ? h2c('GET /page', [`X-N: ${i}`]) : plain)
-    t.equal((await answers(client, i + 1))[i]?.body, `{"page":"${i}"}`)
+    t.equal((await waitForResponses(client, i + 1))[i]?.body, `{"page":"${i}"}`)
   }
   client.write(handshake('/ws'))
   await client.until((client) => client.frames().length === 1)
@@ -110,11 +124,11 @@ void t.test('fifty requests and a websocket share one connection, without a warn
   }
 })
 
-// From 22.21 on Node itself keeps such a request in HTTP, and reads nothing after it, also without
+// Since 22.21, Node itself keeps such a request in HTTP and reads nothing after it, with or without
 // this plugin.
 const skip = 'shouldUpgradeCallback' in createServer() && 'this Node answers only the first request'
 
-void t.test('requests behind another upgrade are answered in order', { skip }, async (t) => {
+void t.test('responds in order to requests pipelined after an h2c offer', { skip }, async (t) => {
   const client = await connectRaw(t, (await start(t)).port)
   client.write(Buffer.concat([
     h2c('GET /page', ['X-N: 1']),
@@ -123,14 +137,14 @@ void t.test('requests behind another upgrade are answered in order', { skip }, a
     Buffer.from('GET /page HTTP/1.1\r\nHost: a\r\nX-N: 3\r\n\r\n')
   ]))
   t.strictSame(
-    (await answers(client, 4)).map(({ body }) => body),
+    (await waitForResponses(client, 4)).map(({ body }) => body),
     ['{"page":"1"}', '{"page":"2"}', '{"got":2,"body":"{}"}', '{"page":"3"}']
   )
 })
 
 const SLOW = 'GET /slow HTTP/1.1\r\nHost: a\r\n\r\n'
 
-void t.test('an upgrade behind an unanswered request waits for its answer', async (t) => {
+void t.test('a pipelined upgrade waits for the response before it', async (t) => {
   for (const [second, status] of [[handshake('/ws'), 101], [h2c('GET /page'), 200]] as const) {
     const [entered, released] = [gate(), gate()]
     const server = await startServer(t, (app) => {
@@ -157,7 +171,7 @@ void t.test('an upgrade behind an unanswered request waits for its answer', asyn
   }
 })
 
-void t.test('a reset while an upgrade waits, or as its wait ends, does no harm', async (t) => {
+void t.test('survives a TCP reset while a pipelined upgrade is waiting', async (t) => {
   const { opened: waiting, open: entered } = gate()
   const server = await startServer(t, (app) => {
     app.get('/slow', () => { entered(); return new Promise(() => {}) })
@@ -180,7 +194,7 @@ void t.test('a reset while an upgrade waits, or as its wait ends, does no harm',
   t.equal(await (await connect(t, server.url('/ws'))).next(), 'open')
 })
 
-void t.test('an upgrade behind an endless answer ends in time, and at app.close()', async (t) => {
+void t.test('closes a blocked pipelined upgrade on timeout and on app.close()', async (t) => {
   for (const how of ['time', 'close'] as const) {
     const { opened: waiting, open: entered } = gate()
     const server = await startServer(t, (app) => {
@@ -200,7 +214,7 @@ void t.test('an upgrade behind an endless answer ends in time, and at app.close(
   }
 })
 
-void t.test('a websocket upgrade of a plain route gets its HTTP answer and ends', async (t) => {
+void t.test('an upgrade of an HTTP route receives its response and is closed', async (t) => {
   const server = await start(t)
   const headers = { connection: ['close'] }
   for (const [path, frames, answer] of [
@@ -213,7 +227,7 @@ void t.test('a websocket upgrade of a plain route gets its HTTP answer and ends'
   }
 })
 
-void t.test('a request with more headers than Node reads gets 431', async (t) => {
+void t.test('responds with 431 to more headers than Node reads', async (t) => {
   const called: string[] = []
   const many = Object.fromEntries(Array.from({ length: 1100 }, (_, i) => [`a${i}`, '']))
   const server = await startServer(t, (app) => {
@@ -228,7 +242,7 @@ void t.test('a request with more headers than Node reads gets 431', async (t) =>
     handshake('/post', { ...many, ...body }, 'POST /post HTTP/1.1') + smuggled
   ]) {
     const answer = await exchange(t, server.port, head)
-    // Newer versions of Node refuse them by themselves.
+    // Newer versions of Node reject the request themselves.
     t.match(answer, { status: 431, body: /FST_WEBSOCK_TOO_MANY_HEADERS|Exceeded maximum allowed/ })
   }
   t.strictSame(called, [])

@@ -12,15 +12,16 @@ import { until } from '../helpers/until.ts'
 const HOUR = 3_600_000
 const PHASES = ['onRequest', 'preParsing', 'preValidation', 'preHandler', 'onSend'] as const
 
-type Late = (reply: FastifyReply, done: (error?: Error) => void) => unknown
+/** What a slow hook does when it finally continues. */
+type HookEnding = (reply: FastifyReply, done: (error?: Error) => void) => unknown
 
-const LATE: Record<string, Late> = {
+const HOOK_ENDINGS: Record<string, HookEnding> = {
   continues: (_reply, done) => done(),
   fails: (_reply, done) => done(new Error('too late')),
   answers: (reply) => reply.code(401).send({ too: 'late' }),
   'answers with 1 MiB': (reply) => reply.code(401).send(Buffer.alloc(1024 * 1024)),
   streams: (reply) => reply.code(401).send(Readable.from(['too', 'late'])),
-  'writes by itself': (reply) => { reply.hijack(); reply.raw.writeHead(401).end('too late') },
+  'writes to reply.raw': (reply) => { reply.hijack(); reply.raw.writeHead(401).end('too late') },
   'writes an early hint': (reply, done) => {
     reply.raw.writeEarlyHints({ link: '</a>; rel=preload' })
     done()
@@ -33,12 +34,12 @@ const continues = (name: string): boolean => name === 'continues' || name === 'w
 /** A server whose route `/slow` waits in the hook of this phase. `/fast` does not wait. */
 async function start (t: Teardown, phase: typeof PHASES[number], options: WebsocketOptions = {}) {
   let events: string[] = []
-  let enter: ((finishHook: (late: Late) => unknown) => void) | undefined
+  let enter: ((finishHook: (ending: HookEnding) => unknown) => void) | undefined
   const hook = (reply: FastifyReply, done: (error?: Error) => void): void => {
     const entered = enter
     enter = undefined
     if (entered === undefined) done()
-    else entered((late) => late(reply, done))
+    else entered((ending) => ending(reply, done))
   }
   const server = await startServer(t, (app) => {
     app.get('/slow', {
@@ -56,7 +57,7 @@ async function start (t: Teardown, phase: typeof PHASES[number], options: Websoc
   /** Connects a client, and waits until its upgrade is in the hook. */
   const enterHook = async () => {
     const seen: string[] = events = []
-    const entered = new Promise<(late: Late) => unknown>((resolve) => { enter = resolve })
+    const entered = new Promise<(ending: HookEnding) => unknown>((resolve) => { enter = resolve })
     const opened = once(server.app.server, 'connection') as Promise<[Socket]>
     const client = await connectRaw(t, server.port)
     const gone = closed((await opened)[0])
@@ -67,7 +68,7 @@ async function start (t: Teardown, phase: typeof PHASES[number], options: Websoc
   return { ...server, enterHook, stillWorks }
 }
 
-/** Without an 'error' listener, because the library must add one. */
+/** Waits for 'close'. It adds no 'error' listener, because the library must have its own. */
 function closed (stream: Socket | Readable): Promise<void> {
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => reject(new Error('not closed within 20 s')), 20_000)
@@ -76,15 +77,15 @@ function closed (stream: Socket | Readable): Promise<void> {
 }
 
 for (const phase of PHASES) {
-  void t.test(`a slow ${phase} gets 503, and its later answer is discarded`, async (t) => {
-    for (const [name, late] of Object.entries(LATE)) {
+  void t.test(`a slow ${phase} hook causes a 503, and its result is ignored`, async (t) => {
+    for (const [name, ending] of Object.entries(HOOK_ENDINGS)) {
       for (const closes of [false, true]) {
         const server = await start(t, phase, closes ? {} : { upgradeTimeoutMs: 30 })
         const { client, gone, events, finishHook } = await server.enterHook()
         const closing = closes ? server.app.close() : undefined
         await client.ended
         await gone
-        finishHook(late)
+        finishHook(ending)
         if (!closes) t.ok(await server.stillWorks(), name)
         await closing
         const [answer, ...more] = parseAnswers(client.text)
@@ -102,17 +103,17 @@ for (const phase of PHASES) {
     }
   })
 
-  void t.test(`a client that leaves in a slow ${phase}, or as it ends, does no harm`, async (t) => {
-    const patient = await start(t, phase)
-    const hasty = await start(t, phase, { upgradeTimeoutMs: 300 })
-    for (const [name, late] of Object.entries(LATE)) {
+  void t.test(`survives a client that disconnects during a slow ${phase} hook`, async (t) => {
+    const withoutTimeout = await start(t, phase)
+    const withTimeout = await start(t, phase, { upgradeTimeoutMs: 60 })
+    for (const [name, ending] of Object.entries(HOOK_ENDINGS)) {
       for (const how of ['resets before', 'resets at once', 'ends TCP'] as const) {
-        const server = name === 'never ends' ? hasty : patient
+        const server = name === 'never ends' ? withTimeout : withoutTimeout
         const { client, gone, events, finishHook } = await server.enterHook()
         if (how === 'ends TCP') client.socket.end()
         else client.socket.resetAndDestroy()
         if (how === 'resets before') await gone
-        finishHook(late)
+        finishHook(ending)
         await gone
         t.ok(await server.stillWorks(), `${name}, ${how}`)
         await until(() => events.length !== 1, 'the opened connection has ended')
@@ -121,11 +122,11 @@ for (const phase of PHASES) {
         else t.equal(events.join(), how === 'ends TCP' ? opened : '', name)
       }
     }
-    for (const server of [patient, hasty]) await server.app.close()
+    for (const server of [withoutTimeout, withTimeout]) await server.app.close()
   })
 }
 
-void t.test('bytes that a client sends during a hook do not keep its socket open', async (t) => {
+void t.test('unread client bytes do not keep a rejected socket open', async (t) => {
   const { client, gone, finishHook } = await (await start(t, 'preHandler')).enterHook()
   client.write(Buffer.concat(Array.from({ length: 5 }, () => text('x'.repeat(60_000)))))
   finishHook((reply) => reply.code(401).send('no'))
@@ -134,7 +135,7 @@ void t.test('bytes that a client sends during a hook do not keep its socket open
   t.equal(client.status, 401)
 })
 
-void t.test('a stream that answers after the timeout is not left open', async (t) => {
+void t.test('destroys a stream that a hook sends after the timeout', async (t) => {
   const server = await start(t, 'preHandler', { upgradeTimeoutMs: 30 })
   const { gone, finishHook } = await server.enterHook()
   await gone
@@ -144,7 +145,7 @@ void t.test('a stream that answers after the timeout is not left open', async (t
   await t.resolves(ended)
 })
 
-void t.test('an answer that stalls is destroyed closeTimeoutMs after its deadline', async (t) => {
+void t.test('destroys a stalled response closeTimeoutMs after its deadline', async (t) => {
   const server = await start(t, 'preHandler', { upgradeTimeoutMs: 1000, closeTimeoutMs: 30 })
   const { client, gone, finishHook } = await server.enterHook()
   finishHook((reply) => { reply.hijack(); reply.raw.writeHead(200).write('half') })
@@ -153,7 +154,7 @@ void t.test('an answer that stalls is destroyed closeTimeoutMs after its deadlin
   t.notMatch(client.text, '503')
 })
 
-void t.test("the route's time limit applies to hooks of the root too", async (t) => {
+void t.test("the route's upgradeTimeoutMs also applies to root-level hooks", async (t) => {
   const server = await startServer(t, (app) => {
     app.addHook('onRequest', (_request, _reply, _done) => {})
     app.get('/short', { websocketOptions: { upgradeTimeoutMs: 30 }, websocketHandler: {} })
