@@ -113,7 +113,7 @@ function checkOrigin (
 }
 
 /** Negotiates the subprotocol and compression. Returns an error if that fails. */
-export function agree (
+export function negotiate (
   headers: IncomingHttpHeaders,
   options: HandshakeOptions
 ): Agreement | Refusal {

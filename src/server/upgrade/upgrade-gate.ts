@@ -98,7 +98,7 @@ export class UpgradeGate {
     }
     const upgrade = this.#track(request, socket, head)
     if (!isComplete) upgrade.refuse(new FST_WEBSOCK_TOO_MANY_HEADERS())
-    else if (!upgrade.over) this.upgrades.emit('upgrade', request, socket, head)
+    else if (!upgrade.isOver) this.upgrades.emit('upgrade', request, socket, head)
   }
 
   #trackInjected (request: IncomingMessage, socket: Duplex, head: Buffer): void {

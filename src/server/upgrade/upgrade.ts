@@ -32,7 +32,7 @@ export interface UpgradeContext {
  * over. So this class times out slow hooks, forwards 'drain' to the response, and closes the socket
  * after a rejection. All changes that this library makes to Node's response objects are here.
  *
- * A successful upgrade calls `answerWith`, `setRoute`, `admit`, `takeAgreement` and `accept`.
+ * A successful upgrade calls `attachResponse`, `setRoute`, `admit`, `takeAgreement` and `accept`.
  */
 export class Upgrade implements TurnTask {
   /**
@@ -75,12 +75,12 @@ export class Upgrade implements TurnTask {
   }
 
   /** True once hooks can no longer respond: the upgrade was accepted, rejected or aborted. */
-  get over (): boolean {
+  get isOver (): boolean {
     return this.#isOver
   }
 
   /** Adopts the response object. Must be called as soon as @fastify/websocket has created it. */
-  answerWith (response: ServerResponse): void {
+  attachResponse (response: ServerResponse): void {
     this.#response = response
     // @fastify/websocket adds an 'error' listener, and removes it only if it sends the 101 itself.
     const listeners = this.socket.listeners('error') as Array<() => void>
