@@ -248,7 +248,7 @@ const CODEC_SENDERS: Record<string, (ws: any) => unknown> = {
   },
   'ws.ask' (ws) {
     // The client never responds, so each request rejects when the connection closes.
-    Promise.allSettled(NUMBERS.map((number) => ws.ask(numbered(number))))
+    void Promise.allSettled(NUMBERS.map((number) => ws.ask(numbered(number))))
   }
 }
 

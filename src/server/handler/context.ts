@@ -63,6 +63,7 @@ interface BaseContext<in Send, in Info, out Answer>
   /**
    * Sends a message, or an array of messages, immediately: before the result of the running
    * callback. Works in callbacks, timers and tasks, and serializes like `ws.push`.
+   * A buffer may be reused as soon as the call returns.
    *
    * Never throws. A message that cannot be serialized is logged and closes the connection with
    * 1011.
