@@ -48,7 +48,8 @@ const RULES: Readonly<Record<string, readonly [ours: string, packages: string]>>
     'node:.* type:fastify'
   ],
   messages: [
-    'wire/.* bytes errors foreign-value lifecycle handler/.* connection/(dispatch|route-context)',
+    'wire/.* bytes errors foreign-value lifecycle handler/.* ' +
+    'connection/(dispatch|route-context|requests/protocol)',
     'node:util/types secure-json-parse'
   ],
   engines: ['bytes errors time-series options/check engine', 'node:.*'],

@@ -69,6 +69,8 @@ export const FST_WEBSOCK_UPGRADE_TIMEOUT = createError('FST_WEBSOCK_UPGRADE_TIME
 // ── On an open connection
 export const FST_WEBSOCK_INVALID_RESULT = createError('FST_WEBSOCK_INVALID_RESULT',
   'A callback must return nothing, ws.ok(), ws.push() or ws.stop(), got %s', 500, TypeError)
+export const FST_WEBSOCK_NO_REPLY = createError('FST_WEBSOCK_NO_REPLY',
+  'The request `%s` got no valid reply: %s', 500, TypeError)
 export const FST_WEBSOCK_NO_SUCH_METHOD = createError('FST_WEBSOCK_NO_SUCH_METHOD',
   '`ws` of a callback has no %s(): %s', 500, TypeError)
 export const FST_WEBSOCK_UNSENDABLE = createError('FST_WEBSOCK_UNSENDABLE',
@@ -106,6 +108,10 @@ export const FST_WEBSOCK_UNTRACKABLE = createError('FST_WEBSOCK_UNTRACKABLE',
   'Cannot be tracked: %s', 500, TypeError)
 export const FST_WEBSOCK_LIMIT_REACHED = createError('FST_WEBSOCK_LIMIT_REACHED',
   'One connection can have at most %s %s at a time: release some, or raise `%s`', 500)
+export const FST_WEBSOCK_TOO_MANY_JOINS = createError('FST_WEBSOCK_TOO_MANY_JOINS',
+  'One connection can have at most %s %s at a time: leave a room first', 409)
+export const FST_WEBSOCK_UNSUBSCRIBED = createError('FST_WEBSOCK_UNSUBSCRIBED',
+  'The server has ended this subscription', 403)
 export const FST_WEBSOCK_NO_ANSWER = createError('FST_WEBSOCK_NO_ANSWER',
   'The client did not answer: %s', 504)
 export const FST_WEBSOCK_CALLBACK_TIMEOUT = createError('FST_WEBSOCK_CALLBACK_TIMEOUT',
@@ -116,6 +122,8 @@ export const FST_WEBSOCK_INVALID_CLIENT = createError('FST_WEBSOCK_INVALID_CLIEN
   '%s takes %s, got %s', 500, TypeError)
 export const FST_WEBSOCK_ENGINE_DOWN = createError('FST_WEBSOCK_ENGINE_DOWN',
   'The engine `%s` %s: nothing reaches other nodes until it is up again', 503)
+export const FST_WEBSOCK_HISTORY_UNAVAILABLE = createError('FST_WEBSOCK_HISTORY_UNAVAILABLE',
+  'The history of topic %s cannot be read while the broker is unavailable: join again later', 503)
 export const FST_WEBSOCK_ENGINE_IN_USE = createError('FST_WEBSOCK_ENGINE_IN_USE',
   'The engine `%s` is already used by another app: create one engine for each app', 500)
 

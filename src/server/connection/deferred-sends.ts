@@ -17,6 +17,8 @@ interface Deferred {
   readonly bytes: number
   /** Whether it is a broadcast on a topic that the running callback has subscribed to. */
   readonly isFromNewTopic: boolean
+  /** The topic of a broadcast. */
+  readonly topic: string | undefined
 }
 
 /**
@@ -35,10 +37,12 @@ export class DeferredSends {
   readonly cursors: Cursor[] = []
   /** The total size of the buffered messages. */
   bytes = 0
+  /** What the callback's result itself must wait for. Never rejects. */
+  resultDelay: Promise<void> | undefined
   readonly #connection: DeferredSendsOwner
   #deferred: Deferred[] = []
-  /** The number of broadcasts rejected because `maxBufferedBytes` were already buffered. */
-  #rejected = 0
+  /** By topic, how many broadcasts were rejected because `maxBufferedBytes` were buffered. */
+  #rejected: Map<string, number> | undefined
   /** Whether a message that is sent now counts as a task's, and is therefore deferred. */
   #isInTask = false
   #hasTaskMessages = false
@@ -78,9 +82,23 @@ export class DeferredSends {
   holdBroadcast (message: PreparedMessage, topic: string): boolean {
     const isFromNewTopic = this.topics.has(topic)
     if (!isFromNewTopic && !this.#holdOrFlush()) return false
-    if (this.#isFull) this.#rejected++
-    else this.#defer(message, message.frame(undefined).bytes.length, isFromNewTopic)
+    if (this.#isFull) {
+      this.#rejected ??= new Map()
+      this.#rejected.set(topic, (this.#rejected.get(topic) ?? 0) + 1)
+    } else this.#defer(message, message.frame(undefined).bytes.length, isFromNewTopic, topic)
     return true
+  }
+
+  /** Forgets the broadcasts of a topic that the client must not receive after all. */
+  discard (topic: string): void {
+    for (const deferred of this.#deferred) if (deferred.topic === topic) this.bytes -= deferred.bytes
+    this.#deferred = this.#deferred.filter((deferred) => deferred.topic !== topic)
+    this.#rejected?.delete(topic)
+  }
+
+  /** Makes the result wait until a promise has settled. This also handles its rejection. */
+  delayResultUntil (promise: Promise<unknown>): void {
+    this.resultDelay = Promise.allSettled([this.resultDelay, promise]).then(() => {})
   }
 
   /** Returns true if a new message must be deferred. Otherwise sends what must precede it. */
@@ -98,8 +116,10 @@ export class DeferredSends {
     return cost >= this.#connection.limits.maxBufferedBytes
   }
 
-  #defer (message: Deferred['message'], bytes: number, isFromNewTopic: boolean): void {
-    this.#deferred.push({ message, bytes, isFromNewTopic })
+  #defer (
+    message: Deferred['message'], bytes: number, isFromNewTopic: boolean, topic?: string
+  ): void {
+    this.#deferred.push({ message, bytes, isFromNewTopic, topic })
     this.bytes += bytes
     if (!isFromNewTopic) this.#hasTaskMessages = true
   }
@@ -109,10 +129,10 @@ export class DeferredSends {
     for (const cursor of this.cursors) cursor.start()
     const { bytes } = this
     this.#flush(() => true)
-    if (this.#rejected === 0) return
+    if (this.#rejected === undefined || this.#rejected.size === 0) return
     const { limits: { slowPeer }, transport: { queue } } = this.#connection
-    if (slowPeer === 'drop') queue.drop(this.#rejected)
-    else this.#connection.closeSlowPeer(bytes)
+    if (slowPeer !== 'drop') return this.#connection.closeSlowPeer(bytes)
+    for (const count of this.#rejected.values()) queue.drop(count)
   }
 
   /** Sends the tasks' messages without waiting for the result, and stops deferring them. */

@@ -60,6 +60,22 @@ export class Stop<out State> {
   ) {}
 }
 
+/** The result of `ws.reply()` and `ws.replyLater()`: reply to the request being handled. */
+export class Replied<out State> {
+  /** Distinguishes the kinds of result. */
+  readonly type = 'reply'
+
+  constructor (
+    /** The reply or the error, or else the task that produces it. */
+    readonly outcome: { readonly value: unknown } | { readonly task: ReplyTask<unknown> },
+    /** The new state. Undefined leaves the state unchanged. */
+    readonly state: State | undefined
+  ) {}
+}
+
+/** The argument of `ws.replyLater`. Its signal is aborted when the connection closes. */
+export type ReplyTask<Reply> = (signal: AbortSignal) => Awaitable<Reply>
+
 /** What `ws.ok()`, `ws.push()` or `ws.stop()` returns. */
 export type Result<State> = Ok<State> | Push<State> | Stop<State>
 
@@ -147,7 +163,7 @@ export function resolveStop (stopped: Stop<unknown>): {
 }
 
 /** Also recognizes errors from another realm, such as a `vm` context or a test runner. */
-function isError (value: unknown): value is Error {
+export function isError (value: unknown): value is Error {
   return value instanceof Error || isNativeError(value)
 }
 
@@ -181,6 +197,9 @@ export function checkDetail (detail: CloseDetail): CloseFrame {
 
 /** Describes an invalid value for an error message. */
 function describe (value: unknown): string {
+  if (value instanceof Replied) {
+    return 'ws.reply() for a message that is not a request: add it to `schema.websocket.replies`'
+  }
   if (typeof value === 'boolean') return `${value}: do not return what ws.send() or ws.post() gives`
   if (typeof value === 'string') return JSON.stringify(value.slice(0, 60))
   return textOf(() => typeof value === 'object' && value !== null

@@ -9,6 +9,16 @@ export interface FollowOptions {
   readonly last?: number
 }
 
+/** The options of `ws.append`. */
+export interface AppendOptions {
+  /**
+   * An idempotency key, usually `[user, ref]`. It is required because clients retry: a second
+   * message with the same id is neither stored nor sent. It is a string, or an array of strings,
+   * with at most 128 characters in total. Undefined, also as an item, turns deduplication off.
+   */
+  readonly id: string | ReadonlyArray<string | undefined> | undefined
+}
+
 /** The methods of `ws` for topics, message history and presence. */
 export interface TopicContext<in Send, in Info> {
   /**
@@ -31,7 +41,7 @@ export interface TopicContext<in Send, in Info> {
   readonly subscribe: (topic: string | Topic<Send, Info>) => void
   /**
    * Ends a subscription made with `ws.subscribe`, or stops following a kept topic. Does nothing if
-   * there is none.
+   * there is none. It also revokes every join that holds the topic, with all its other topics.
    */
   readonly unsubscribe: (topic: string | Topic | KeptTopic) => void
   /**
@@ -40,7 +50,7 @@ export interface TopicContext<in Send, in Info> {
    *
    * Following ends with the connection or with `ws.unsubscribe`. A second call for the same topic
    * replaces the first. If the broker has been unavailable for 2 seconds, the promise rejects and
-   * the connection closes with 1013.
+   * the connection closes with 1013. In a join, only that join fails, with 503.
    *
    * @param since The position that the client sent, if any.
    * @returns Whether the client was recovered, and the position at which the replay starts.

@@ -148,7 +148,8 @@ type InfoOf<T> = T extends { Info: infer I } ? I : never
 export function nameOfTopic (topic: string | Topic): string {
   if (isKeptTopic(topic)) {
     throw new FST_WEBSOCK_KEPT_TOPIC(topic.name, 'is kept, and carries broadcasts only: clients ' +
-      'follow it with `ws.follow`, and `app.websock.broadcast` sends to each of them')
+      'follow it with `ws.follow`, and `app.websock.broadcast` sends to each of them. To ' +
+      'store a client\'s message and confirm it, call `ws.append`')
   }
   const isTopic = typeof topic === 'object' && topic !== null && kTopic in topic
   const name: unknown = isTopic ? topic.name : topic

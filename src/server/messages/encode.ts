@@ -20,7 +20,7 @@ export interface EncodeOptions {
   readonly compilers: MessageCompilers
 }
 
-type Encode = (message: unknown) => OutgoingFrame
+export type Encode = (message: unknown) => OutgoingFrame
 
 /**
  * Builds the function that turns a message into a frame. That function throws
@@ -56,8 +56,13 @@ function rejectDetached ({ buffer }: Uint8Array): void {
   }
 }
 
-/** Returns the frame with this value in the extra field. Undefined leaves the field out. */
-type FinishFrame = (value: string | undefined) => OutgoingFrame
+/**
+ * Returns the frame with this value in the extra field. Undefined leaves the field out. `tag` is
+ * the `$topic` of a frame that is meant for a join.
+ */
+type FinishFrame = (value: string | undefined, tag?: string) => OutgoingFrame
+
+export type EncodeWith = (message: unknown, field: string) => FinishFrame
 
 /**
  * Builds the function that encodes a message with one extra field that the `send` schema need not
@@ -70,7 +75,7 @@ type FinishFrame = (value: string | undefined) => OutgoingFrame
  */
 export function buildEncodeWith (
   encode: Encode, { schema, codec, json, compilers }: EncodeOptions
-): ((message: unknown, field: string) => FinishFrame) | undefined {
+): EncodeWith | undefined {
   if (schema === undefined) return undefined
   if (json) return (message, field) => appendField(String(encode(message).data), field)
   const encodeAsIs = buildEncodeMessage({ schema: new TypeToken(), codec, json, compilers })
@@ -79,8 +84,10 @@ export function buildEncodeWith (
     // Compiled on first use, because few routes need it.
     strip ??= schema instanceof TypeToken ? (same) => same : buildStrip(schema, compilers)
     const stripped = strip(exposeMarks(message)) as object
-    const finish: FinishFrame = (value) =>
-      encodeAsIs(value === undefined ? stripped : { ...stripped, [field]: value })
+    const finish: FinishFrame = (value, tag) => {
+      const tagged = tag === undefined ? stripped : { ...stripped, $topic: tag }
+      return encodeAsIs(value === undefined ? tagged : { ...tagged, [field]: value })
+    }
     // A trial run: if the codec rejects the message, throw in the first step.
     finish('')
     return finish
@@ -91,7 +98,10 @@ function appendField (json: string, field: string): FinishFrame {
   if (!json.endsWith('}')) throw new FST_WEBSOCK_UNSENDABLE('in JSON it is not an object')
   const separator = json === '{}' ? '' : ','
   const start = `${json.slice(0, -1)}${separator}${JSON.stringify(field)}:"`
-  return (value) => ({ opcode: 'text', data: value === undefined ? json : `${start}${value}"}` })
+  return (value, tag) => {
+    const data = value === undefined ? json : `${start}${value}"}`
+    return tag === undefined ? { opcode: 'text', data } : appendField(data, '$topic')(tag)
+  }
 }
 
 /** Builds the encoder for everything except pings. */

@@ -1,0 +1,49 @@
+import { createHash } from 'node:crypto'
+import type { OutgoingFrame } from '../../../wire/frame.ts'
+import type { JoinFields } from '../../../wire/join.ts'
+import type { ReplyProblem, RequestRef } from '../../../wire/reply.ts'
+import type { Replied } from '../../handler/result.ts'
+
+/** What the library reads from a request before it calls the handler. */
+export interface RequestHeader {
+  /** The key in `replies` or `joins`. Undefined for an invalid message of any other kind. */
+  readonly kind: string | undefined
+  readonly ref: RequestRef
+  readonly isJoin: boolean
+  /** Why the message failed validation. Undefined for a valid request. */
+  readonly mismatch: string | undefined
+}
+
+/** A request whose guard or callback is running. Its connection reports the outcome to it. */
+export interface RunningRequest {
+  readonly header: RequestHeader
+  /** Sends the reply, or starts its task. Throws, and changes nothing, if that is not possible. */
+  reply (result: Replied<unknown>): void
+  /** Throws if the request's own callback has returned neither a reply nor a stop. */
+  checkOtherResult (value: unknown, callback: string): void
+  /**
+   * Ends the request after a result that is not a reply: with 403 after `guard`, with 400 if it is
+   * invalid, and without a reply if the result closes the connection.
+   */
+  reject (isClosing: boolean): void
+  /** Ends the request with the reply for a thrown error. Never throws. */
+  fail (error: unknown, callback: string): void
+}
+
+/** Encodes the frames of requests and joins for one route and codec. */
+export interface ReplyEncoder {
+  /** `{ $reply, result }`. Throws FST_WEBSOCK_UNSENDABLE if the value violates its schema. */
+  result (kind: string, ref: RequestRef, value: unknown, joined?: JoinFields): OutgoingFrame
+  /** `{ $reply, error }`. */
+  error (ref: RequestRef, problem: ReplyProblem): OutgoingFrame
+  /** `{ $ended, error }`. */
+  ended (ref: RequestRef, problem: ReplyProblem): OutgoingFrame
+}
+
+/**
+ * Returns the `$topic` by which a client assigns a topic's messages to its joins. It is a hash
+ * because topic names can be long or private. It never contains a dot.
+ */
+export function tagOf (topic: string): string {
+  return createHash('sha256').update(topic).digest('base64url').slice(0, 12)
+}

@@ -1,0 +1,76 @@
+import type { OutgoingFrame } from '../../../wire/frame.ts'
+import type { ReplyEncoder } from '../../connection/requests/protocol.ts'
+import { FST_WEBSOCK_UNSENDABLE } from '../../errors.ts'
+import { ignoreRejection, isThenable, messageOf } from '../../foreign-value.ts'
+import { buildCheck, Mismatch } from '../check.ts'
+import { buildEncode, type EncodeOptions } from '../encode.ts'
+import { buildStrip } from '../strip.ts'
+import { TypeToken } from '../typed.ts'
+import { pathOf, type RequestKind } from './kinds.ts'
+
+type Options = Omit<EncodeOptions, 'schema'>
+
+/** Encodes `{ ...envelope, result: value }`, with the value serialized by a reply schema. */
+export type EncodeResult = (envelope: object, value: unknown) => OutgoingFrame
+
+/** Builds the encoder of a route. `results` has the function for each kind of request. */
+export function buildReplyEncoder (
+  results: ReadonlyMap<string, EncodeResult>, options: Options
+): ReplyEncoder {
+  const encodeAsIs = buildEncode({ ...options, schema: new TypeToken() })
+  return {
+    result: (kind, ref, value, joined) =>
+      (results.get(kind) as EncodeResult)({ $reply: ref, ...joined }, value),
+    error: (ref, error) => encodeAsIs({ $reply: ref, error }),
+    ended: (ref, error) => encodeAsIs({ $ended: ref, error })
+  }
+}
+
+/** Compiles the reply schema of one kind. Its function throws FST_WEBSOCK_UNSENDABLE. */
+export function buildEncodeResult (kind: RequestKind, options: Options): EncodeResult {
+  const encodeAsIs = buildEncode({ ...options, schema: new TypeToken() })
+  const encodeValue = options.json
+    ? buildEncodeJson(kind.schema, options)
+    : buildEncodeWithCodec(kind.schema, options, encodeAsIs)
+  let allowsNoValue: boolean | undefined
+  return (envelope, value) => {
+    try {
+      if (isThenable(value)) {
+        ignoreRejection(value)
+        throw new TypeError('it is a promise: await it, or use ws.replyLater()')
+      }
+      if (value !== undefined) return encodeValue(envelope, value)
+      // Compiled on first use: a schema that is only serialized need not suit the validator.
+      allowsNoValue ??= acceptsNull(kind.schema, options)
+      if (allowsNoValue) return encodeAsIs({ ...envelope, result: null })
+      throw new TypeError('it has no value, and its schema does not allow null')
+    } catch (error) {
+      const cause = error instanceof FST_WEBSOCK_UNSENDABLE ? error.cause ?? error : error
+      const text = `the reply for \`${pathOf(kind)}\`: ${messageOf(cause)}`
+      throw Object.assign(new FST_WEBSOCK_UNSENDABLE(text), { cause })
+    }
+  }
+}
+
+/** The schema's serializer writes the value, and the envelope is written around that string. */
+function buildEncodeJson (schema: object, options: Options): EncodeResult {
+  const encode = buildEncode({ ...options, schema })
+  return (envelope, value) => {
+    const start = JSON.stringify(envelope).slice(0, -1)
+    return { opcode: 'text', data: `${start},"result":${String(encode(value).data)}}` }
+  }
+}
+
+function buildEncodeWithCodec (
+  schema: object, { compilers }: Options, encodeAsIs: (message: unknown) => OutgoingFrame
+): EncodeResult {
+  if (schema instanceof TypeToken) return (envelope, result) => encodeAsIs({ ...envelope, result })
+  const strip = buildStrip(schema, compilers)
+  return (envelope, value) => encodeAsIs({ ...envelope, result: strip(value) })
+}
+
+/** Undefined counts as well, for `z.void()`. It has no JSON form, so null stands in for it. */
+function acceptsNull (schema: object, { compilers }: Options): boolean {
+  const check = buildCheck(schema, compilers.validator)
+  return [null, undefined].some((value) => !(check(value) instanceof Mismatch))
+}
