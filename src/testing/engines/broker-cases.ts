@@ -7,14 +7,14 @@ import {
 } from './node.ts'
 
 const RESTARTS = 2
-/** The library promises to notice a silent broker within this time. */
-const NOTICED_MS = 10_000
-/** The most time between the signal and the moment when the broker is frozen. */
+/** An engine must detect an unresponsive broker within this time. */
+const DETECTION_MS = 10_000
+/** The maximum delay between the signal and the moment when the broker is frozen. */
 const TOLERANCE_MS = 250
-/** For how long two servers are the master. Longer than the time between two probes. */
-const SPLIT_MS = 3_000
+/** How long two servers are master at once. Longer than the interval between probes. */
+const SPLIT_BRAIN_MS = 3_000
 
-/** The broker starts again, does not answer, refuses something, or is replaced. */
+/** Broker faults: restarts, unresponsiveness, rejected commands and failovers. */
 export const brokerCases: readonly EngineCase[] = [
   {
     name: 'the engine calls down and up by turns, each time the broker is killed and restarted',
@@ -34,7 +34,7 @@ export const brokerCases: readonly EngineCase[] = [
       withNodes(harness, 1, async (node) => {
         await node.subscribe('topic')
         let calls: ReturnType<typeof callAll> | undefined
-        node.onTurn = (turn) => { if (turn === 'down') calls = callAll(node) }
+        node.onStateChange = (turn) => { if (turn === 'down') calls = callAll(node) }
         await restartBroker(harness)
         await node.isUp(1)
         assert.ok(calls)
@@ -48,7 +48,7 @@ export const brokerCases: readonly EngineCase[] = [
     run: async (harness) =>
       withNodes(harness, 1, async (node) => {
         await node.subscribe('topic')
-        // A frozen broker does not answer, and never will: it is killed while frozen.
+        // These calls never get a response, because the broker is killed while frozen.
         await harness.freezeBroker?.()
         const calls = callAll(node)
         await restartBroker(harness)
@@ -78,10 +78,10 @@ export const brokerCases: readonly EngineCase[] = [
       withNodes(harness, 2, async (publisher, subscriber) => {
         let wanted = subscriber.subscribe('through')
         await wanted
-        subscriber.onTurn = (turn) => {
+        subscriber.onStateChange = (turn) => {
           if (turn !== 'up') return
           wanted = subscriber.subscribe('through')
-          // The broker may go again before it has confirmed. The next `up` subscribes again.
+          // The broker may be killed again before it confirms. The next `up` resubscribes.
           wanted.catch(() => {})
         }
         let next = 0
@@ -116,14 +116,14 @@ export const brokerCases: readonly EngineCase[] = [
         const frozenAt = performance.now()
         const noticedMs: number[] = []
         for (const node of nodes) {
-          node.onTurn = (turn) => {
+          node.onStateChange = (turn) => {
             if (turn === 'down') noticedMs.push(Math.round(performance.now() - frozenAt))
           }
         }
         const published = Promise.allSettled([publisher.engine.publish('silent', encode([1]))])
         try {
           for (const node of nodes) await node.until(() => node.turns.length > 1, 'down')
-          assert.ok(Math.max(...noticedMs) <= NOTICED_MS, `told after ${noticedMs.join(', ')} ms`)
+          assert.ok(Math.max(...noticedMs) <= DETECTION_MS, `told after ${noticedMs.join(', ')} ms`)
           for (const { silentMs: [ms = 0] } of nodes) {
             const words = `silent for ${ms} ms, told after ${noticedMs.join(', ')} ms`
             assert.ok(ms >= Math.min(...noticedMs) - TOLERANCE_MS, words)
@@ -221,8 +221,8 @@ export const brokerCases: readonly EngineCase[] = [
         await withNodes(harness, 1, async (young) => {
           const firstAt = performance.now()
           await young.publish('topic', 0)
-          // Ends before, when the engine has noticed by itself.
-          while (performance.now() < firstAt + SPLIT_MS && !old.turns.includes('down')) {
+          // Stops early if the engine detects the failover on its own.
+          while (performance.now() < firstAt + SPLIT_BRAIN_MS && !old.turns.includes('down')) {
             await old.publish('topic', 1).catch(() => {})
             await nextTurn()
           }
@@ -251,7 +251,7 @@ export const brokerCases: readonly EngineCase[] = [
   }
 ]
 
-/** Restarts the broker, each time when all nodes are up again. */
+/** Restarts the broker repeatedly, waiting each time until all nodes have reconnected. */
 async function restartOften (harness: EngineHarness, nodes: readonly EngineNode[]): Promise<void> {
   for (let outages = 1; outages <= RESTARTS; outages++) {
     await restartBroker(harness)

@@ -10,9 +10,16 @@ import { stopCases } from './stop-cases.ts'
 import { subscriptionCases } from './subscription-cases.ts'
 
 /**
- * The conformance suite for engines: named cases for any test framework, to be run one after the
- * other. `for (const { name, run, ...it } of engineConformance) test(name, { skip: skipReason(it,
- * harness) }, () => run(harness))`
+ * The conformance suite for engines (pub/sub adapters), for any test framework. Run the cases one
+ * at a time.
+ *
+ * @example
+ * const harness: EngineHarness = { createEngine: () => myEngine(brokerUrl) }
+ *
+ * for (const engineCase of engineConformance) {
+ *   const skip = skipReason(engineCase, harness)
+ *   test(engineCase.name, { skip }, () => engineCase.run(harness))
+ * }
  */
 export const engineConformance: readonly EngineCase[] = [
   ...deliveryCases,
@@ -26,7 +33,7 @@ export const engineConformance: readonly EngineCase[] = [
   ...logResetCases
 ]
 
-/** Returns why a case cannot run on this harness, or false when it can. */
+/** Returns why a case cannot run on this harness, or false if it can. */
 export function skipReason (
   { needs = [] }: Pick<EngineCase, 'needs'>,
   harness: EngineHarness

@@ -75,7 +75,7 @@ export const deliveryCases: readonly EngineCase[] = [
       withNodes(harness, 2, async (own, other) => {
         await Promise.all([own.subscribe('own'), other.subscribe('own')])
         const published = own.publish('own', 1)
-        // Awaited below. A case that fails before would otherwise leave an unhandled rejection.
+        // Awaited below. Without this, an earlier failure would leave an unhandled rejection.
         published.catch(() => {})
         assert.equal(own.received.length + other.received.length, 0)
         await published

@@ -7,17 +7,17 @@ import { RemoteEngine } from './process.ts'
 
 const TOPIC = 'through a pause'
 /**
- * The numbers that each publisher publishes: 0 to PAUSED - 1 before the pause, up to AFTER - 1 in
- * it, up to ALL - 1 after it.
+ * Each publisher sends consecutive numbers: those below PAUSED before the pause, those below AFTER
+ * during it, and those below ALL after it.
  */
 const [PAUSED, AFTER, ALL] = [50, 250, 350]
 /**
- * The bytes of a payload in the pause. Together they exceed the buffers of most connections, so
- * that the rest waits at the broker.
+ * The size of each payload during the pause. Together they overflow most socket buffers, so that
+ * the broker has to queue the rest.
  */
 const PAUSED_BYTES = 8 * 1024
 
-/** A node is paused, like a stopped process or a sleeping machine, and continues. */
+/** A node's process is suspended, as on a sleeping machine, and later resumes. */
 export const pauseCases: readonly EngineCase[] = [
   {
     name: 'a paused node gets the publications of the pause after it, once and in order, all of ' +
@@ -35,7 +35,7 @@ export const pauseCases: readonly EngineCase[] = [
         )
         await paused.subscribeAnew('something', TOPIC)
         await publish(publishers, AFTER, ALL)
-        await assertCame(paused, [0, 1], paused.turns.includes('down') ? AFTER : 0)
+        await assertReceived(paused, [0, 1], paused.turns.includes('down') ? AFTER : 0)
       })
   },
   {
@@ -47,8 +47,8 @@ export const pauseCases: readonly EngineCase[] = [
         await whilePaused(remote, async () => {
           await Promise.all([one, two].map((node) => node.subscribe(TOPIC)))
           await publish([one, two], 0, ALL)
-          await assertCame(one, [1], 0)
-          await assertCame(two, [0], 0)
+          await assertReceived(one, [1], 0)
+          await assertReceived(two, [0], 0)
           await Promise.all([one, two].map((node) => node.unsubscribe(TOPIC)))
         })
       })
@@ -64,7 +64,7 @@ export const pauseCases: readonly EngineCase[] = [
         await one.receives(1)
         let waiting: typeof underWay | undefined
         await whilePaused(remote, async () => {
-          // The process gets these calls when it continues.
+          // The process receives these calls when it resumes.
           waiting = Promise.allSettled(startToPublish([paused], PAUSED, AFTER))
           await publish([one, two], 0, ALL, 'another topic')
         })
@@ -72,7 +72,7 @@ export const pauseCases: readonly EngineCase[] = [
         await paused.subscribeAnew('something', TOPIC)
         await publish([paused], AFTER, ALL)
         const isDown = paused.turns.includes('down')
-        for (const node of [one, two]) await assertCame(node, [0], isDown ? AFTER : 0)
+        for (const node of [one, two]) await assertReceived(node, [0], isDown ? AFTER : 0)
         const isResolved = settled.flat().every((call) => call?.status === 'fulfilled')
         assert.ok(isDown || isResolved, 'publish resolves')
       })
@@ -93,7 +93,7 @@ export const pauseCases: readonly EngineCase[] = [
         await paused.isUp(1)
         await paused.subscribeAnew('something', TOPIC)
         await publish(publishers, AFTER, ALL)
-        await assertCame(paused, [0, 1], AFTER)
+        await assertReceived(paused, [0, 1], AFTER)
         assert.deepEqual(paused.turns, paused.turns.map((_, i) => (i % 2 === 0 ? 'up' : 'down')))
       })
   }
@@ -111,8 +111,8 @@ async function withRemote (
 }
 
 /**
- * Pauses the engine's process while `run` runs. Asserts that a call in the pause is answered only
- * after it.
+ * Pauses the engine's process while `run` runs. Asserts that the process really is paused: a call
+ * gets its response only afterwards.
  */
 async function whilePaused (remote: RemoteEngine, run: () => Promise<void>): Promise<void> {
   let isAnswered = false
@@ -132,7 +132,7 @@ async function publish (...given: Parameters<typeof startToPublish>): Promise<vo
   await withDeadline('publish', Promise.all(startToPublish(...given)))
 }
 
-/** Those of the pause have large payloads. */
+/** The numbers published during the pause get large payloads. */
 function startToPublish (
   nodes: readonly EngineNode[], from: number, to: number, topic = TOPIC
 ): Array<Promise<void>> {
@@ -151,10 +151,10 @@ function payloadOf (publisher: number, n: number): Uint8Array {
 
 /**
  * Asserts that the numbers of each publisher arrived at most once and in order, and from
- * `wholeFrom` on all of them.
+ * `completeFrom` on all of them.
  */
-async function assertCame (
-  node: EngineNode, publishers: readonly number[], wholeFrom: number
+async function assertReceived (
+  node: EngineNode, publishers: readonly number[], completeFrom: number
 ): Promise<void> {
   const lasts = publishers.map((publisher) => payloadOf(publisher, ALL - 1))
   await node.until(
@@ -165,6 +165,6 @@ async function assertCame (
     'the last publications'
   )
   for (const publisher of publishers) {
-    assertInOrder(node.numbersOf(publisher, TOPIC), wholeFrom, ALL)
+    assertInOrder(node.numbersOf(publisher, TOPIC), completeFrom, ALL)
   }
 }

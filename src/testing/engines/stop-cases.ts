@@ -4,7 +4,7 @@ import {
   callAll, countUp, encode, EngineNode, restartBroker, withDeadline, withNodes
 } from './node.ts'
 
-/** `start` and `stop`, each called once. */
+/** The lifecycle of an engine: `start` and `stop`. */
 export const stopCases: readonly EngineCase[] = [
   {
     name: 'a second start rejects, and the engine continues',
@@ -29,12 +29,12 @@ export const stopCases: readonly EngineCase[] = [
         callAll(subscriber)
       ])
       await subscriber.stop()
-      const told = [subscriber.received.length, subscriber.turns.length]
+      const callsAtStop = [subscriber.received.length, subscriber.turns.length]
       await withDeadline('what was under way', calls)
       await Promise.all(noise)
       await publisher.publish('stopped', -1)
       await witness.until(() => witness.numbers.includes(-1), 'the last publication')
-      assert.deepEqual([subscriber.received.length, subscriber.turns.length], told)
+      assert.deepEqual([subscriber.received.length, subscriber.turns.length], callsAtStop)
     })
   },
   {
@@ -51,7 +51,7 @@ export const stopCases: readonly EngineCase[] = [
     needs: ['restartBroker'],
     run: (harness) => withNodes(harness, 1, async (node) => {
       let stopped: Promise<void> | undefined
-      node.onTurn = (turn) => { if (turn === 'down') stopped = node.stop() }
+      node.onStateChange = (turn) => { if (turn === 'down') stopped = node.stop() }
       await restartBroker(harness)
       await node.until(() => stopped !== undefined, 'down')
       await stopped

@@ -4,7 +4,7 @@ import { countUp, decode, type EngineNode, withNodes } from './node.ts'
 
 const MAX_TOPIC_LENGTH = 1_040
 
-/** Usual topics, and topics that a careless encoding would merge. */
+/** Ordinary topics, and topics that a careless encoding would make collide. */
 const TOPICS: readonly string[] = [
   ...countUp(128).map((code) => String.fromCharCode(code)),
   // Encodings in URLs.
@@ -12,9 +12,9 @@ const TOPICS: readonly string[] = [
   // Separators, patterns and hash tags of brokers.
   'a.b', 'a..b', '.a', 'a.', 'a/b', 'a:b', 'a.*', 'a.>', '**', '[a]', '[ab]', '{a}', '{a}b',
   '  ', 'a\0b', 'tab\tstop', 'line\nend', 'line\r\nend', '\\n',
-  // Names with a meaning of their own.
+  // Names with a special meaning.
   'plain', '$SYS', '$SYS.>', '_INBOX.a', '__proto__', 'constructor', 'sha256', 'sha256.a',
-  // Characters that are equal after a normalization, or in another case.
+  // Characters that are equal after Unicode normalization or case folding.
   'é', 'e\u0301', 'É', 'ß', 'ss', 'ſ', 'я', '日本', '😀', '😁',
   '\u200b', '\ufeff', '\ufeffa', '\uffff',
   ...['x', '\u00e9', '日', '.', ' '].flatMap((character) => [
@@ -26,7 +26,7 @@ const TOPICS: readonly string[] = [
   '😀'.repeat(MAX_TOPIC_LENGTH / 2 - 1) + '😁'
 ]
 
-/** Which topics deliver to which subscriber, and from when until when. */
+/** A subscriber receives exactly the topics it is subscribed to, while it is subscribed. */
 export const subscriptionCases: readonly EngineCase[] = [
   {
     name: 'topics of any characters, up to 1 040 of them, are distinct',
@@ -38,7 +38,7 @@ export const subscriptionCases: readonly EngineCase[] = [
     run: (harness) => withNodes(harness, 2, async (publisher, subscriber) => {
       await subscriber.subscribe('wanted')
       await publisher.publish('unwanted', 1)
-      await assertCame(publisher, subscriber, 'wanted')
+      await assertReceived(publisher, subscriber, 'wanted')
     })
   },
   {
@@ -46,10 +46,10 @@ export const subscriptionCases: readonly EngineCase[] = [
     run: (harness) => withNodes(harness, 2, async (from, to) => {
       await to.subscribe('twice', 'twice', 'marker')
       await from.publish('twice', 1)
-      await assertCame(from, to, 'marker', 'twice')
+      await assertReceived(from, to, 'marker', 'twice')
       await to.unsubscribe('twice')
       await from.publish('twice', 2)
-      await assertCame(from, to, 'marker', 'twice', 'marker')
+      await assertReceived(from, to, 'marker', 'twice', 'marker')
     })
   },
   {
@@ -58,7 +58,7 @@ export const subscriptionCases: readonly EngineCase[] = [
       await subscriber.subscribe('kept')
       await subscriber.unsubscribe('never')
       await subscriber.unsubscribe('never')
-      await assertCame(publisher, subscriber, 'kept')
+      await assertReceived(publisher, subscriber, 'kept')
       assert.deepEqual(subscriber.turns, ['up'])
     })
   },
@@ -95,8 +95,8 @@ export const subscriptionCases: readonly EngineCase[] = [
 ]
 
 /**
- * Subscribes the nodes to the topics by turns, and publishes its number on each topic. Asserts that
- * each number arrives on its topic only.
+ * Distributes the topics over the nodes, and publishes each topic's index on it. Asserts that each
+ * index arrives only on its own topic.
  */
 async function assertDistinct (
   topics: readonly string[], publisher: EngineNode, subscribers: readonly EngineNode[]
@@ -126,7 +126,7 @@ async function turn (node: EngineNode, topic: string, count: number): Promise<vo
  * Publishes on the first of these topics, then asserts that exactly these topics have delivered,
  * one publication each.
  */
-async function assertCame (
+async function assertReceived (
   publisher: EngineNode,
   subscriber: EngineNode,
   ...topics: readonly [string, ...string[]]
