@@ -20,7 +20,7 @@ function start (
   }, { websock })
 }
 
-void t.test('the registry writes the counts of stats with bounded labels', async (t) => {
+void t.test('exposes the counters of stats() with bounded labels', async (t) => {
   const registry = new Registry()
   const engine = new MemoryNetwork().createEngine()
   const { app, url } = await start(t, registry, {}, { engine })
@@ -52,7 +52,7 @@ void t.test('the registry writes the counts of stats with bounded labels', async
   t.match(await registry.metrics(), sent, 'a second scrape does not add the counts again')
 })
 
-void t.test('the registry tells who came back, who missed messages, what is kept', async (t) => {
+void t.test('exposes recovery results and the size of the history', async (t) => {
   const registry = new Registry()
   const server = await startRooms(t, {}, (app) => {
     void app.register(websockMetrics, { registry })
@@ -70,7 +70,7 @@ void t.test('the registry tells who came back, who missed messages, what is kept
   ]) t.ok(lines.includes(line), line)
 })
 
-void t.test('a scrape reads the counts once, and the next one reads new counts', async (t) => {
+void t.test('each scrape reads stats() once', async (t) => {
   const registry = new Registry()
   const { app: { websock } } = await start(t, registry)
   const { stats } = websock
@@ -83,7 +83,7 @@ void t.test('a scrape reads the counts once, and the next one reads new counts',
   }
 })
 
-void t.test('two apps of one process have a prefix each', async (t) => {
+void t.test('two apps can share a registry with different prefixes', async (t) => {
   const registry = new Registry()
   const one = await start(t, registry, { prefix: 'one_' })
   await start(t, registry, { prefix: 'two_' })
@@ -98,7 +98,7 @@ void t.test('two apps of one process have a prefix each', async (t) => {
   await start(t, registry, { prefix: 'one_' })
 })
 
-void t.test('an app that closes leaves the metrics of a newer one', async (t) => {
+void t.test('closing an app does not remove the metrics of a newer app', async (t) => {
   const registry = new Registry()
   const old = await start(t, registry)
   const before = registry.getMetricsAsArray().length
@@ -108,7 +108,7 @@ void t.test('an app that closes leaves the metrics of a newer one', async (t) =>
   t.equal(registry.getMetricsAsArray().length, before)
 })
 
-void t.test('the engine of a cluster is ready when those of all workers are', async (t) => {
+void t.test('the aggregated engine_ready is 1 only if it is 1 in every worker', async (t) => {
   const network = new MemoryNetwork()
   const workers = await Promise.all([1, 2, 3].map(async () => {
     const registry = new Registry()
@@ -129,21 +129,21 @@ void t.test('the engine of a cluster is ready when those of all workers are', as
   t.equal(await ready(), '0')
 })
 
-void t.test('wrong options and names that exist are refused by name', async (t) => {
-  const refusal = async (options: object, plugin = true): Promise<unknown> => {
+void t.test('rejects invalid options and taken metric names, each with its code', async (t) => {
+  const errorCodeOf = async (options: object, plugin = true): Promise<unknown> => {
     const { app } = buildApp(t)
     if (plugin) await app.register(websock)
     return app.register(websockMetrics, options as never).then(() => undefined, ({ code }) => code)
   }
   const registry = new Registry()
-  t.equal(await refusal({ registry }, false), 'FST_WEBSOCK_NOT_REGISTERED')
-  t.equal(await refusal({}), 'FST_WEBSOCK_INVALID_REGISTRY')
-  t.equal(await refusal({ registry: {} }), 'FST_WEBSOCK_INVALID_REGISTRY')
-  t.equal(await refusal({ registry, prefix: '9-' }), 'FST_WEBSOCK_INVALID_OPTION')
-  t.equal(await refusal({ registry, registers: [] }), 'FST_WEBSOCK_UNKNOWN_OPTION')
+  t.equal(await errorCodeOf({ registry }, false), 'FST_WEBSOCK_NOT_REGISTERED')
+  t.equal(await errorCodeOf({}), 'FST_WEBSOCK_INVALID_REGISTRY')
+  t.equal(await errorCodeOf({ registry: {} }), 'FST_WEBSOCK_INVALID_REGISTRY')
+  t.equal(await errorCodeOf({ registry, prefix: '9-' }), 'FST_WEBSOCK_INVALID_OPTION')
+  t.equal(await errorCodeOf({ registry, registers: [] }), 'FST_WEBSOCK_UNKNOWN_OPTION')
   const own = new Counter({ name: 'websocket_sent_bytes_total', help: 'x', registers: [registry] })
-  t.equal(await refusal({ registry }), 'FST_WEBSOCK_METRIC_EXISTS')
+  t.equal(await errorCodeOf({ registry }), 'FST_WEBSOCK_METRIC_EXISTS')
   t.strictSame(registry.getMetricsAsArray(), [own], 'nothing is registered')
   registry.clear()
-  t.equal(await refusal({ registry }), undefined)
+  t.equal(await errorCodeOf({ registry }), undefined)
 })

@@ -22,7 +22,7 @@ const BROKERS = { local: { program: 'node', start: startLocal }, ...FAULTY_BROKE
 for (const [name, { program, start }] of Object.entries(BROKERS)) {
   // The addresses that sentinels report lead past the proxy by which a node is cut off.
   if (name === 'redis sentinels' || (SECONDS === 0 && /cluster/i.test(name))) continue
-  void t.test(`over ${name}: publications between faults arrive once; losses are reported`, {
+  void t.test(`over ${name}: delivers once between faults, and reports losses`, {
     skip: skipWithout(program), timeout: 2 * SECONDS * 1000 + 180_000
   }, async (t) => {
     const broker = await start(t)

@@ -2,10 +2,12 @@ import t from 'tap'
 import type { EngineListener } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { connect } from '../helpers/client.ts'
-import { addressOf, ready, refuseTopics, startNode, startTwo, watch } from '../helpers/cluster.ts'
+import {
+  addressOf, ready, refuseTopics, startNode, startTwo, watch, type TestNode
+} from '../helpers/cluster.ts'
 import { turns, until } from '../helpers/until.ts'
 
-void t.test('1 000 refused topics are logged once, and cause one gap', async (t) => {
+void t.test('1,000 rejected topics are logged once, and cause one gap', async (t) => {
   let refuses = true
   const engine = new MemoryNetwork().createEngine()
   const node = await startNode(t, refuseTopics(engine, (topic) => refuses && /^t:room/.test(topic)))
@@ -34,7 +36,7 @@ void t.test('1 000 refused topics are logged once, and cause one gap', async (t)
   t.ok(again[0]?.['refusals'] as number >= 1_000)
 })
 
-void t.test('a subscriber gets its gap when all its topics are subscribed', async (t) => {
+void t.test('handleGap waits until all topics of the subscriber are resubscribed', async (t) => {
   let refuses = false
   const network = new MemoryNetwork()
   const node = await startNode(t, refuseTopics(network.createEngine(), (topic) =>
@@ -64,26 +66,26 @@ void t.test('a subscriber gets its gap when all its topics are subscribed', asyn
   t.strictSame(gaps, ['joins', 'leaves', 'waits'])
 })
 
-void t.test('a connection whose handleGap never ends holds up others for 5 s', async (t) => {
+void t.test('a handleGap that never settles frees its slot after 5 s', async (t) => {
   const network = new MemoryNetwork()
-  let heard = 0
+  let notified = 0
   const node = await startNode(t, network.createEngine(), (app) => app.get('/stuck', {
     websocketHandler: {
       init: (_args, ws) => { ws.subscribe('room'); return ws.push('') },
-      handleGap: () => { heard++; return new Promise<void>(() => {}) }
+      handleGap: () => { notified++; return new Promise<void>(() => {}) }
     }
   }))
   for (let i = 0; i < 51; i++) await (await connect(t, node.url('/stuck'))).next()
   await ready(node)
   network.goDown()
   network.goUp()
-  await until(() => heard === 50)
+  await until(() => notified === 50)
   const began = performance.now()
-  await until(() => heard === 51)
+  await until(() => notified === 51)
   t.ok(performance.now() - began > 4_000)
 })
 
-void t.test('subscriptionReady is true when the broker has the topic', async (t) => {
+void t.test('subscriptionReady waits for the broker, or for the unsubscribe', async (t) => {
   let refuses = true
   const engine = new MemoryNetwork().createEngine()
   const refusing = refuseTopics(engine, (topic) => refuses && topic.startsWith('t:'))
@@ -117,13 +119,13 @@ void t.test('subscriptionReady is true when the broker has the topic', async (t)
   t.equal(await alone.app.websock.subscriptionReady('one'), true)
 })
 
-void t.test('an engine object that is given to a second app is refused at start', async (t) => {
+void t.test('a second app cannot use the same engine object', async (t) => {
   const engine = new MemoryNetwork().createEngine()
   await startNode(t, engine)
   await t.rejects(startNode(t, engine), { code: 'FST_WEBSOCK_ENGINE_IN_USE' })
 })
 
-void t.test('without the broker a node works alone, and its return is a gap', async (t) => {
+void t.test('delivers locally during an outage, and reports a gap afterwards', async (t) => {
   const network = new MemoryNetwork()
   const [one, two] = await startTwo(t, () => network.createEngine())
   const { websock } = one.app
@@ -157,7 +159,7 @@ void t.test('without the broker a node works alone, and its return is a gap', as
   ])
 })
 
-void t.test('a failed subscription is tried again, and its subscribers get a gap', async (t) => {
+void t.test('a failed subscription is retried, and its subscribers get a gap', async (t) => {
   for (const how of ['refused', 'ended before it is confirmed']) {
     const network = new MemoryNetwork()
     const engine = watch(network.createEngine())
@@ -182,7 +184,7 @@ void t.test('a failed subscription is tried again, and its subscribers get a gap
   }
 })
 
-void t.test('publications for a broker that hangs are bounded by bytes', async (t) => {
+void t.test('at most 16 MiB of publications wait for an unresponsive broker', async (t) => {
   const { app: { websock } } = await startNode(t, {
     ...new MemoryNetwork().createEngine(),
     start: async (listener) => listener.up(),
@@ -191,4 +193,52 @@ void t.test('publications for a broker that hangs are bounded by bytes', async (
   })
   for (let n = 0; n < 40; n++) websock.publish('r', 'x'.repeat(1024 * 1024 - 100))
   t.equal(websock.lostPublications, 24, '16 MiB are pending, a little of which is presence')
+})
+
+void t.test('a partitioned node keeps remote entries until it reconnects', async (t) => {
+  const network = new MemoryNetwork()
+  const [cutOff, killed] = [network.createEngine(), network.createEngine()]
+  const nodes = await Promise.all([network.createEngine(), cutOff, killed].map(async (engine) =>
+    startNode(t, engine)))
+  const [one, two] = nodes as [TestNode, TestNode]
+  const [a, b, c] = await Promise.all(nodes.map(async (node) => node.join('r')))
+  await ready(...nodes)
+  const see = async (node: TestNode, keys: string): Promise<void> => until(() =>
+    node.app.websock.presence('r').map(({ key }) => key).sort().join(' ') === keys, keys)
+  a?.send('track ann')
+  b?.send('track bob')
+  c?.send('track cat')
+  for (const node of nodes) await see(node, 'ann bob cat')
+  network.goDown(cutOff)
+  network.goDown(killed)
+  await see(one, 'ann')
+  await see(two, 'ann bob cat')
+  a?.send('track amy')
+  b?.send('track ben')
+  await see(two, 'ann ben bob cat')
+  network.goUp(cutOff)
+  for (const node of [one, two]) await see(node, 'amy ann ben bob')
+  const changes = (): string[] => b?.received.map(String)
+    .filter((text) => /^[+-]/.test(text)).map((text) => text.replace('=null', '')) ?? []
+  await until(() => changes().includes('-cat'), 'cat has left')
+  t.strictSame(changes().sort(), ['+amy', '+ann', '+ben', '+bob', '+cat', '-cat'])
+})
+
+void t.test('ref.ask rejects if the other node is silent, down or unreachable', async (t) => {
+  const network = new MemoryNetwork()
+  const engine = network.createEngine()
+  const [one, two] = [await startNode(t, network.createEngine()), await startNode(t, engine)]
+  await ready(one, two)
+  const client = await two.join('r')
+  const ask = (address: string, timeoutMs?: number): Promise<unknown> =>
+    one.app.websock.ref(address).ask({ text: '?' }, timeoutMs === undefined ? {} : { timeoutMs })
+  await t.rejects(ask('older.1', 30), { statusCode: 504, message: /30 ms have passed/ })
+  const unsendable = one.app.websock.ref(addressOf(client)).ask(() => 1n)
+  await t.rejects(unsendable, { code: 'FST_WEBSOCK_UNSENDABLE' })
+  const asked = one.app.websock.ref(addressOf(client)).ask((ref) => ref)
+  await client.next()
+  await engine.stop()
+  await t.rejects(asked, { message: 'The client did not answer: its node has ended' })
+  network.goDown()
+  await t.rejects(ask(addressOf(client)), { message: /the engine is not connected/ })
 })

@@ -1,28 +1,29 @@
 import t from 'tap'
+import type { WebsockOptions } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { connect, type Client } from '../helpers/client.ts'
 import { startNode, startTwo } from '../helpers/cluster.ts'
 import { startEngine } from '../helpers/engines.ts'
-import { startRoute, startServer } from '../helpers/server.ts'
+import { startRoute, startServer, type Teardown } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 
-void t.test('a publication by a listener arrives after the handled one', async (t) => {
+void t.test('what a listener publishes is delivered after the current publication', async (t) => {
   const network = new MemoryNetwork()
   const [one, two] = await startTwo(t, () => network.createEngine())
   const { websock } = one.app
-  const [first, second, far]: [unknown[], unknown[], unknown[]] = [[], [], []]
+  const [first, second, remote]: [unknown[], unknown[], unknown[]] = [[], [], []]
   websock.subscribe<number>('r', {
     handleInfo: (info) => { if (first.push(info) < 3) websock.publish('r', info + 1) }
   })
   websock.subscribe('r', { handleInfo: (info) => { second.push(info) } })
-  two.app.websock.subscribe('r', { handleInfo: (info) => { far.push(info) } })
+  two.app.websock.subscribe('r', { handleInfo: (info) => { remote.push(info) } })
   const client = await one.join('r')
   await until(() => websock.ready() && two.app.websock.ready())
   websock.publish('r', 1)
   t.strictSame([first, second], [[1, 2, 3], [1, 2, 3]], 'within the first call of publish')
   for (const n of [1, 2, 3]) t.equal(await client.next(), `info ${n}`)
-  await until(() => far.length === 3, 'all publications on the other node')
-  t.strictSame(far, [1, 2, 3])
+  await until(() => remote.length === 3, 'all publications on the other node')
+  t.strictSame(remote, [1, 2, 3])
 })
 
 void t.test('a listener may subscribe and unsubscribe while it is called', async (t) => {
@@ -52,7 +53,7 @@ void t.test('a listener may subscribe and unsubscribe while it is called', async
 
 const nested = (levels: number): string => `${'['.repeat(levels)}${']'.repeat(levels)}`
 
-void t.test('a meta that is nested too deeply is refused, and harms no node', async (t) => {
+void t.test('track rejects a meta above 64 levels, and 64 levels replicate', async (t) => {
   const network = new MemoryNetwork()
   const [one, two] = await startTwo(t, () => network.createEngine())
   for (const levels of [65, 4096]) {
@@ -70,12 +71,12 @@ void t.test('a meta that is nested too deeply is refused, and harms no node', as
   await arrives(2)
 })
 
-void t.test('a node that never sends its presence keeps no other from starting', async (t) => {
+void t.test('a node that never sends its snapshot does not block readiness', async (t) => {
   const network = new MemoryNetwork()
   const { engine, received } = await startEngine(t, network.createEngine())
   await engine.subscribe('p')
   const { app } = await startNode(t, network.createEngine())
-  await until(() => received.length > 0, 'its greeting')
+  await until(() => received.length > 0, 'its first heartbeat')
   const beat = '{"type":"beat","version":7,"hello":false}'
   await engine.publish('p', Buffer.from(`\x01\x03\0\x03mum\0${beat}`))
   app.websock.subscribe('r', {})
@@ -84,7 +85,7 @@ void t.test('a node that never sends its presence keeps no other from starting',
   t.equal(app.websock.stats().presence.nodes, 2)
 })
 
-void t.test('app.close() stops the engine when it has taken all publications', async (t) => {
+void t.test('app.close() flushes pending publications before it stops the engine', async (t) => {
   const engine = new MemoryNetwork().createEngine()
   const calls: string[] = []
   const slow = {
@@ -106,39 +107,54 @@ void t.test('app.close() stops the engine when it has taken all publications', a
   t.strictSame(calls, ['published', 'stopped'])
 })
 
-void t.test('engineReady: false after the time, true without an engine', async (t) => {
+async function startWebsock (t: Teardown, options: WebsockOptions = {}) {
+  const { app } = await startServer(t, () => {}, { websock: options })
+  return app.websock
+}
+
+void t.test('engineReady is false on timeout, and true once the engine connects', async (t) => {
   const network = new MemoryNetwork()
-  const start = async (options = {}) => (await startServer(t, () => {}, { websock: options })).app
   network.goDown()
-  const { websock } = await start({ engine: network.createEngine() })
+  const websock = await startWebsock(t, { engine: network.createEngine() })
   for (const timeoutMs of [0, 30]) t.equal(await websock.engineReady({ timeoutMs }), false)
   const waiting = websock.engineReady()
   network.goUp()
   t.equal(await waiting, true)
+})
+
+void t.test('engineReady rejects an invalid timeout', async (t) => {
+  const websock = await startWebsock(t)
   await t.rejects(websock.engineReady({ timeoutMs: -1 }), {
     code: 'FST_WEBSOCK_INVALID_OPTION',
     message: /`timeoutMs` of engineReady must be an integer/
   })
-  t.equal(await (await start()).websock.engineReady(), true)
-  const closing = await start({ engine: new MemoryNetwork().createEngine() })
-  await closing.close()
-  t.equal(await closing.websock.engineReady(), false)
 })
 
-void t.test('50 connections handle a gap at a time, each in its turn', async (t) => {
+void t.test('engineReady resolves with true without an engine', async (t) => {
+  const websock = await startWebsock(t)
+  t.equal(await websock.engineReady(), true)
+})
+
+void t.test('engineReady resolves with false after app.close()', async (t) => {
+  const { app } = await startNode(t, new MemoryNetwork().createEngine())
+  await app.close()
+  t.equal(await app.websock.engineReady(), false)
+})
+
+void t.test('at maxRunning 50 connections run handleGap at a time', async (t) => {
   const network = new MemoryNetwork()
-  const heard: string[] = []
-  let [running, most, ended] = [0, 0, 0]
-  let held = gate()
+  const notified: string[] = []
+  let [running, maxRunning, ended] = [0, 0, 0]
+  let blocker = gate()
   const server = await startRoute(t, {
     init: ({ query }, ws) => {
       ws.subscribe('room')
       return ws.push('ready', (query as { role: string }).role)
     },
     handleGap: async (_gap, role, ws) => {
-      heard.push(role)
-      most = Math.max(most, ++running)
-      await held.opened
+      notified.push(role)
+      maxRunning = Math.max(maxRunning, ++running)
+      await blocker.opened
       running--
       if (role === 'throws') throw new Error('thrown on purpose')
       if (role === 'stops') return ws.stop('normal')
@@ -151,7 +167,7 @@ void t.test('50 connections handle a gap at a time, each in its turn', async (t)
     while (group.length < 30) group.push(await connect(t, server.url(`/?role=${role}`)))
     for (const client of group) t.equal(await client.next(), 'ready')
   }
-  websock.subscribe('room', { handleGap: () => { heard.push('listener') } })
+  websock.subscribe('room', { handleGap: () => { notified.push('listener') } })
   const lose = async (): Promise<void> => {
     network.goDown()
     await until(() => !websock.ready(), 'the network is down')
@@ -161,20 +177,20 @@ void t.test('50 connections handle a gap at a time, each in its turn', async (t)
   network.goUp()
   await until(() => running === 50, '50 callbacks')
   await turns()
-  t.equal(heard.shift(), 'listener', 'a listener does not wait for connections')
-  t.equal(heard.length, 50)
+  t.equal(notified.shift(), 'listener', 'a listener does not wait for connections')
+  t.equal(notified.length, 50)
   for (const { socket } of clients['leaves'] ?? []) socket.close()
   await until(() => ended === 30, 'clients have left while they waited')
   await lose()
-  held.open()
+  blocker.open()
   await until(() => running === 0, 'the callbacks have ended')
   await turns()
-  t.equal(heard.length, 50, 'nobody reads again while the network is down')
-  held = gate()
-  held.open()
-  heard.length = 0
+  t.equal(notified.length, 50, 'no further handleGap runs during the outage')
+  blocker = gate()
+  blocker.open()
+  notified.length = 0
   network.goUp()
-  await until(() => heard.length === 41 && running === 0, 'everybody who is there')
-  t.equal(heard.filter((role) => role === 'stays').length, 30)
-  t.equal(most, 50)
+  await until(() => notified.length === 41 && running === 0, 'every remaining subscriber')
+  t.equal(notified.filter((role) => role === 'stays').length, 30)
+  t.equal(maxRunning, 50)
 })

@@ -12,27 +12,55 @@ const UNTRACKABLE = { code: 'FST_WEBSOCK_UNTRACKABLE' }
 const delta = (version: number, ...joins: unknown[]): object =>
   ({ type: 'delta', version, joins, leaves: [] })
 
-void t.test('a tracked entry is seen at once on its node, then on the others', async (t) => {
+void t.test('an entry is visible immediately on its node, and then on the others', async (t) => {
   const cluster = new Cluster()
   const [a, b] = [cluster.start(), cluster.start()]
   a.track('one', 'ann', 1, { age: 1 })
   a.track('one', 'ann', 2, null)
-  t.strictSame(a.keys('one'), ['ann', 'ann'], 'two connections under one key')
+  t.strictSame(a.keys('one'), ['ann', 'ann'], 'two connections with one key')
   await cluster.pass(1)
   t.strictSame(b.presence.of('one').map(show), ['ann n1.1 {"age":1}', 'ann n1.2 null'])
-  a.track('one', 'ann', 1, { age: 2 })
-  a.track('one', 'bob', 3, 1)
-  a.untrack('one', 'bob', 3)
-  await cluster.pass(1)
-  a.leave(1)
-  await cluster.pass(1)
-  // Another meta is a leave and a join. An entry of less than a turn is not reported.
-  t.strictSame(b.diffs, ['one +ann={"age":1},ann=null -', 'one +ann={"age":2} -ann', 'one + -ann'])
-  t.strictSame(a.diffs, b.diffs, 'the node itself reports the same')
   t.strictSame(b.presence.of('two'), [])
 })
 
-void t.test('a node may track as much as it can send to a new node', async (t) => {
+void t.test('a changed meta is reported as a leave and a join, on every node', async (t) => {
+  const cluster = new Cluster()
+  const [a, b] = [cluster.start(), cluster.start()]
+  a.track('one', 'ann', 1, { age: 1 })
+  await cluster.pass(1)
+  a.track('one', 'ann', 1, { age: 2 })
+  await cluster.pass(1)
+  a.leave(1)
+  await cluster.pass(1)
+  t.strictSame(b.diffs, ['one +ann={"age":1} -', 'one +ann={"age":2} -ann', 'one + -ann'])
+  t.strictSame(a.diffs, b.diffs)
+})
+
+void t.test('tracking an equal meta again is not a change', async (t) => {
+  const cluster = new Cluster()
+  const a = cluster.start()
+  const profile = { name: 'ann', scores: [1, 2, 3, 4, 5, 6, 7, 8, 9] }
+  a.track('one', 'ann', 1, profile)
+  await cluster.pass(1)
+  a.track('one', 'ann', 1, { scores: profile.scores, name: profile.name })
+  await cluster.pass(1)
+  t.equal(a.diffs.length, 1)
+})
+
+void t.test('a snapshot repairs a lost delta', async (t) => {
+  const cluster = new Cluster()
+  const [a, b] = [cluster.start(), cluster.start()]
+  a.track('one', 'ann', 1, null)
+  await cluster.pass(1)
+  a.track('one', 'bob', 2, null)
+  await turn()
+  cluster.deliver(b, Infinity, true)
+  a.untrack('one', 'ann', 1)
+  await cluster.pass(1)
+  t.strictSame(b.diffs, ['one +ann=null -', 'one +bob=null -ann'])
+})
+
+void t.test('a node at its size limit can still send a snapshot to a new node', async (t) => {
   const cluster = new Cluster()
   const a = cluster.start()
   let tracked = 0
@@ -50,29 +78,37 @@ void t.test('a node may track as much as it can send to a new node', async (t) =
   t.equal(b.keys('one').length, tracked)
 })
 
-void t.test('a node is forgotten at the fourth silent tick, or when it says goodbye', async (t) => {
+void t.test('the entries of a silent node are removed on the fourth tick', async (t) => {
   const cluster = new Cluster()
-  const [a, b, c] = [cluster.start(), cluster.start(), cluster.start()]
+  const [a, b] = [cluster.start(), cluster.start()]
   b.track('one', 'bob', 1, null)
-  c.track('one', 'cat', 1, null)
   await cluster.pass(1)
   cluster.kill(b)
   await cluster.pass(3)
-  t.strictSame(a.keys('one'), ['bob', 'cat'])
+  t.strictSame(a.keys('one'), ['bob'])
   await cluster.pass(1)
-  t.strictSame(a.keys('one'), ['cat'])
-  c.presence.start()()
-  await turn()
+  t.strictSame(a.keys('one'), [])
+})
+
+void t.test('the entries of a node that shuts down are removed immediately', async (t) => {
+  const cluster = new Cluster()
+  const [a, b] = [cluster.start(), cluster.start()]
+  const stop = b.presence.start()
+  b.track('one', 'bob', 1, null)
+  await cluster.pass(1)
+  t.strictSame(a.keys('one'), ['bob'])
+  stop()
   cluster.deliver(a)
   t.strictSame(a.keys('one'), [])
 })
 
-void t.test('invalid messages, and messages for another node, change nothing', async (t) => {
-  const { presence } = new Cluster().start()
-  const entry = (address: unknown, topic: unknown = 'one', key: unknown = 'k') =>
-    [topic, key, address, null]
-  const beat = { type: 'beat', version: 1, hello: true }
-  const part = { type: 'part', version: 1, part: 0, parts: 1, entries: [] }
+const entry = (address: unknown, topic: unknown = 'one', key: unknown = 'k') =>
+  [topic, key, address, null]
+const beat = { type: 'beat', version: 1, hello: true }
+const part = { type: 'part', version: 1, part: 0, parts: 1, entries: [] }
+
+void t.test('rejects malformed messages', async (t) => {
+  const presence = createPresence()
   for (const body of [
     undefined, null, 1, '', 'bye', [], {}, { type: 'bee' }, { type: 'beat' }, { ...beat, hello: 1 },
     ...[-1, 1.5, 2 ** 60].map((version) => ({ ...beat, version })),
@@ -83,17 +119,26 @@ void t.test('invalid messages, and messages for another node, change nothing', a
     ].map((join) => delta(1, join)),
     { ...part, entries: 'all' }, { ...part, part: '0' }, { type: 'ask', of: 1 }
   ]) t.notOk(presence.receive('x', body), JSON.stringify(body))
+  t.strictSame(presence.of('one'), [])
+})
+
+void t.test('ignores messages that are out of sequence or for another node', async (t) => {
+  const presence = createPresence()
   for (const body of [
     { ...part, version: 9, part: 1, parts: 2, entries: [entry('x.1')] },
     { ...part, version: 9, parts: 0, entries: [entry('x.1')] },
     delta(7, entry('x.1')), delta(0, entry('x.1')), { type: 'ask', of: 'nobody' }
   ]) t.ok(presence.receive('x', body), JSON.stringify(body))
   t.strictSame(presence.of('one'), [])
-  for (let n = 0; n < 5000; n++) presence.receive(`x${n}`, delta(1, entry(`x${n}.1`)))
-  t.equal(presence.of('one').length, 1023, 'at most 1 024 nodes are known, node x included')
 })
 
-void t.test('a received meta that is larger or deeper than allowed is refused', async (t) => {
+void t.test('replicates at most 1,024 other nodes', async (t) => {
+  const presence = createPresence()
+  for (let n = 0; n < 5000; n++) presence.receive(`x${n}`, delta(1, entry(`x${n}.1`)))
+  t.equal(presence.of('one').length, 1024)
+})
+
+void t.test('rejects a received meta that is too large or too deeply nested', async (t) => {
   const presence = createPresence()
   const entry = (json: string) => ['r', 'k', 'x.1', JSON.parse(json)]
   const nested = (levels: number) => `${'['.repeat(levels)}${']'.repeat(levels)}`
@@ -152,7 +197,7 @@ const steps = fc.array(fc.record<Step>({
   lost: fc.boolean()
 }), { minLength: 1, maxLength: 120 })
 
-void t.test('5 s after the last fault all nodes see the entries that exist', async (t) => {
+void t.test('all nodes converge within 5 s after any sequence of faults', async (t) => {
   await t.resolves(fc.assert(fc.asyncProperty(steps, async (steps) => {
     const cluster = new Cluster()
     for (let n = 0; n < 3; n++) cluster.start()
@@ -176,7 +221,7 @@ void t.test('5 s after the last fault all nodes see the entries that exist', asy
   }), runs(400)))
 })
 
-void t.test('the byte budget of a connection, with replaced and removed entries', async (t) => {
+void t.test('maxPresenceBytes accounts for replaced and removed entries', async (t) => {
   const presence = createPresence({ hasEngine: false })
   const track = (key: string, length: number, address = 'n.1'): void =>
     presence.track('r', key, 'x'.repeat(length), address, 1_000)
@@ -192,11 +237,15 @@ void t.test('the byte budget of a connection, with replaced and removed entries'
   track('c', 400)
   presence.untrackAll('n.1')
   track('d', 900)
-  for (let n = 0; n < 1_500; n++) presence.track('r', `key ${n}`, 'x'.repeat(8_000), `n.${n + 10}`)
-  t.equal(presence.of('r').length, 1_502, 'without an engine the node has no total')
 })
 
-void t.test('entries of other nodes are bounded, and requested when there is room', async (t) => {
+void t.test('without an engine, a node has no total limit', async (t) => {
+  const presence = createPresence({ hasEngine: false })
+  for (let n = 0; n < 1_500; n++) presence.track('r', `key ${n}`, 'x'.repeat(8_000), `n.${n + 10}`)
+  t.equal(presence.of('r').length, 1_500)
+})
+
+void t.test('remote entries above the limit are dropped, and requested again later', async (t) => {
   let incomplete = 0
   const asked: unknown[] = []
   const presence = createPresence({
@@ -234,19 +283,24 @@ void t.test('looking up a topic does not get slower with the number of nodes', a
   for (let n = 0; n < 1_000; n++) join(`x${n}`, `topic ${n}`)
   const among = Math.min(lookUp(), lookUp())
   t.strictSame([presence.of('r').length, presence.of('topic 999').length], [1, 1])
-  t.ok(among < 50 * alone, `${among} ms among 1 000 nodes, ${alone} ms with one`)
+  t.ok(among < 50 * alone, `${among} ms among 1,000 nodes, ${alone} ms with one`)
 })
 
-void t.test('an entry of one turn is reported if presence() has returned it', async (t) => {
+void t.test('an entry that lasts less than a turn is reported only if it was listed', async (t) => {
   const cluster = new Cluster()
   const a = cluster.start()
   a.track('one', 'ann', 1, null)
-  a.track('one', 'unseen', 2, null)
-  a.untrack('one', 'unseen', 2)
+  a.track('one', 'unlisted', 2, null)
+  a.untrack('one', 'unlisted', 2)
   t.strictSame(a.keys('one'), ['ann'])
   a.untrack('one', 'ann', 1)
   await cluster.pass(1)
   t.strictSame(a.diffs, ['one +ann=null -', 'one + -ann'])
+})
+
+void t.test('a list read between a leave and a rejoin is corrected by the diff', async (t) => {
+  const cluster = new Cluster()
+  const a = cluster.start()
   a.track('one', 'bob', 1, null)
   await cluster.pass(1)
   a.slow.read('one')
@@ -254,10 +308,18 @@ void t.test('an entry of one turn is reported if presence() has returned it', as
   a.slow.list('one')
   a.track('one', 'bob', 2, null)
   await cluster.pass(1)
-  t.strictSame(a.slow.read('one'), ['bob'], 'a list that was made while bob was away')
-  a.track('one', 'bob', 2, 'another meta')
+  t.strictSame(a.slow.read('one'), ['bob'])
+})
+
+void t.test('last survives when a meta change and a leave are coalesced', async (t) => {
+  const cluster = new Cluster()
+  const a = cluster.start()
+  a.track('one', 'bob', 1, null)
   await cluster.pass(1)
-  a.untrack('one', 'bob', 2)
+  t.strictSame(a.slow.read('one'), ['bob'])
+  a.track('one', 'bob', 1, 'another meta')
   await cluster.pass(1)
-  t.strictSame(a.slow.read('one'), [], 'bob has left after a change')
+  a.untrack('one', 'bob', 1)
+  await cluster.pass(1)
+  t.strictSame(a.slow.read('one'), [])
 })

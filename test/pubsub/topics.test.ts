@@ -15,7 +15,7 @@ async function join (t: Teardown, server: TestServer, path: string) {
   return client
 }
 
-void t.test('all messages of one tick arrive in their order', async (t) => {
+void t.test('broadcasts and pushes from one tick arrive in call order', async (t) => {
   const server = await startServer(t, (app) => {
     const { websock } = app
     app.get('/', {
@@ -91,7 +91,8 @@ void t.test('a broadcast is serialized once for each route, by schema and codec'
   for (const [i, client] of clients.entries()) {
     for (const text of texts) {
       const data = await client.next()
-      t.strictSame(typeof data === 'string' ? JSON.parse(data) : decode(data), { text }, String(paths[i]))
+      const message: unknown = typeof data === 'string' ? JSON.parse(data) : decode(data)
+      t.strictSame(message, { text }, String(paths[i]))
     }
   }
   t.equal(encoded, texts.length)
@@ -136,7 +137,7 @@ void t.test('a broadcast to compressed connections is deflated once, and in orde
   for (const client of [writer, ...others]) t.match(await client.next(), /^behind /)
 })
 
-void t.test('an invalid topic is refused', async (t) => {
+void t.test('rejects an invalid topic name', async (t) => {
   const { app: { websock } } = await startServer(t, () => {})
   for (const topic of ['', 'x'.repeat(1025), 5, undefined, null, {}]) {
     t.throws(() => websock.publish(topic as never, 1), { code: 'FST_WEBSOCK_INVALID_TOPIC' })

@@ -43,7 +43,7 @@ const EXAMPLES: readonly unknown[] = [
   { text: 'a', more: [new Map([[1, { a: Infinity }]])] }
 ]
 
-void t.test('a value is the same on each node, or no node gets it', async (t) => {
+void t.test('a value arrives unchanged on every node, or is rejected for all', async (t) => {
   const [here, there] = await startTwo(t)
   const values = fc.anything({ withDate: true, withMap: true, withSet: true, withTypedArray: true })
   await fc.assert(fc.asyncProperty(values, async (value) => {
@@ -60,7 +60,7 @@ void t.test('a value is the same on each node, or no node gets it', async (t) =>
   t.pass()
 })
 
-void t.test('a send schema reads on each node what JSON.stringify omits', async (t) => {
+void t.test('a send schema can read getters and error messages on every node', async (t) => {
   class Player {
     readonly #name = 'ann'
     get name (): string { return this.#name }
@@ -84,7 +84,7 @@ void t.test('a send schema reads on each node what JSON.stringify omits', async 
   }
 })
 
-void t.test('other nodes get what JSON has of an info, and a warning names the rest', async (t) => {
+void t.test('unserializable parts of an info are omitted, with a warning', async (t) => {
   class Job {
     id = 1
     done = (): void => {}
@@ -111,12 +111,18 @@ void t.test('other nodes get what JSON has of an info, and a warning names the r
     t.strictSame(there.infos.splice(0), [show(elsewhere), show(elsewhere)])
     t.equal(here.logs.filter(({ msg }) => msg.includes(warning)).length, 1, warning)
   }
-  const refused = [reply, undefined, 5n, { id: 5n }, circle, { get name () { throw new Error() } }]
-  for (const info of refused) t.notOk(tries(() => here.app.websock.publish('infos', info)))
+})
+
+void t.test('publish rejects an info that cannot be serialized at all', async (t) => {
+  const [here] = await startTwo(t)
+  const circle: Record<string, unknown> = {}
+  circle['self'] = circle
+  const rejected = [() => {}, undefined, 5n, { id: 5n }, circle, { get name () { throw Error() } }]
+  for (const info of rejected) t.notOk(tries(() => here.app.websock.publish('infos', info)))
   t.strictSame(here.infos, [])
 })
 
-void t.test('an info with a date matches the schema of its JSON', async (t) => {
+void t.test('an info with a Date matches a date-time schema on another node', async (t) => {
   const Due = Type.Object(
     { at: Type.Unsafe<Date>(Type.String({ format: 'date-time' })) },
     { additionalProperties: false }
@@ -136,7 +142,7 @@ void t.test('an info with a date matches the schema of its JSON', async (t) => {
   t.equal((infos[1]?.[1] as Deadline).year, 1970)
 })
 
-void t.test('an older node gets plain JSON, also when it is not known yet', async (t) => {
+void t.test('a 0.2 node receives plain JSON, even before it is discovered', async (t) => {
   const network = new MemoryNetwork()
   const old = await startEngine(t, network.createEngine())
   await old.engine.subscribe('t:infos')
@@ -223,7 +229,7 @@ function show (value: unknown): string {
   return inspect(value, { depth: Infinity, breakLength: Infinity, maxArrayLength: null })
 }
 
-/** Tells whether a value was sent. False when it was refused by name. */
+/** Returns true if the value was sent, and false if it was rejected as unsendable. */
 function tries (send: () => void): boolean {
   try {
     send()

@@ -26,79 +26,102 @@ function listen (t: Test, ...names: string[]) {
 
 const NONE = { opening: 0, open: 0, closing: 0 }
 
-void t.test('a connection is published, counted and logged, without its secrets', async (t) => {
-  const names = ['upgrade:accepted', 'connection:open', 'connection:close']
-  const { received, reaches } = listen(t, ...names)
-  const route = '/rooms/:room'
-  const { app, url, logs } = await startServer(t, (app) => {
-    app.get(route, {
+const isAboutWebsocket = ({ msg }: LogLine): boolean => msg.startsWith('websocket ')
+
+const ROUTE = '/rooms/:room'
+const LIFECYCLE = ['upgrade:accepted', 'connection:open', 'connection:close']
+
+/** The summary of the connection of `startSession`, after `client.close(4001, 'bye')`. */
+const SUMMARY = {
+  route: ROUTE,
+  type: 'remote',
+  code: 4001,
+  reason: 'bye',
+  messagesReceived: 1,
+  messagesSent: 2,
+  // Frames with their headers: the messages, and a close frame in each direction.
+  bytesReceived: 6 + 6 + 6 + 5,
+  bytesSent: 2 * (2 + 6) + 2 + 5
+}
+
+/** Connects a client with secrets everywhere. It sends one message and receives two. */
+async function startSession (t: Test) {
+  const server = await startServer(t, (app) => {
+    app.get(ROUTE, {
       websocketHandler: { handleIn: ({ data }, _state, ws) => ws.push([data, data]) }
     })
     app.get('/quiet', { websocketHandler: {} })
   }, { level: 'debug' })
-  const [one, two] = [await connect(t, url('/rooms/secret-room?token=secret-query'), {
+  const client = await connect(t, server.url('/rooms/secret-room?token=secret-query'), {
     headers: { cookie: 'session=secret-cookie', authorization: 'Bearer secret-bearer' }
-  }), await connect(t, url('/rooms/2'))]
-  one.send('secret')
-  t.strictSame([await one.next(), await one.next()], ['secret', 'secret'])
+  })
+  client.send('secret')
+  t.strictSame([await client.next(), await client.next()], ['secret', 'secret'])
+  return { ...server, client }
+}
+
+void t.test('counts open connections and their traffic by declared route', async (t) => {
+  const { app } = await startSession(t)
   const { routes, heldReaders, slowPeers, longMailboxes, engine } = app.websock.stats()
-  t.strictSame(Object.keys(routes).sort(), ['/quiet', route])
+  t.strictSame(Object.keys(routes).sort(), ['/quiet', ROUTE])
   t.strictSame(routes['/quiet']?.connections, NONE)
-  t.match(routes[route], {
-    connections: { opening: 0, open: 2, closing: 0 },
-    accepted: 2,
+  t.hasStrict(routes[ROUTE], {
+    connections: { ...NONE, open: 1 },
+    accepted: 1,
     messagesReceived: 1,
     messagesSent: 2,
-    // Frames with headers.
     bytesReceived: 6 + 6,
     bytesSent: 2 * (2 + 6),
-    callbacks: { handleIn: { calls: 1, failures: 0 }, init: { calls: 2 } }
+    callbacks: { handleIn: { calls: 1, failures: 0 }, init: { calls: 1 } }
   })
-  t.ok((routes[route]?.callbacks.handleIn?.ms ?? 0) > 0)
+  t.ok((routes[ROUTE]?.callbacks.handleIn?.ms ?? 0) > 0)
   t.strictSame([heldReaders, slowPeers, longMailboxes], Array(3).fill({ count: 0, first: [] }))
   t.equal(engine, undefined)
-  one.close(4001, 'bye')
-  two.socket.terminate()
-  await reaches(6)
-  const id = received[0]?.[1]['id']
-  const own = received.filter(([, message]) => message['id'] === id)
-  t.strictSame(own.map(([name]) => name), names)
-  const [accepted, opened, closed] = own.map(([, message]) => message) as Message[]
-  t.match(accepted, { route, request: { url: '/rooms/secret-room?token=secret-query' } })
-  t.strictSame(Object.keys(opened ?? {}).sort(), ['id', 'route', 'server'])
-  t.strictSame([opened?.['server'] === app, closed?.['server'] === app], [true, true])
-  const end = {
-    route,
-    type: 'remote',
-    code: 4001,
-    reason: 'bye',
-    messagesReceived: 1,
-    messagesSent: 2,
-    bytesReceived: 6 + 6 + 6 + 5,
-    bytesSent: 2 * (2 + 6) + 2 + 5
-  }
-  const { server: _server, durationMs, ...counts } = closed ?? {}
-  t.type(durationMs, 'number')
-  t.strictSame(counts, { id, error: undefined, ...end })
-  await until(() => app.websock.connections.size === 0, 'no end')
-  t.match(app.websock.stats().routes[route],
-    { connections: NONE, closed: { remote: { 4001: 1, 1006: 1 } } })
-  const lines = (): LogLine[] =>
-    logs.filter(({ msg, websocket }) => websocket === id && msg.startsWith('websocket '))
-  await until(() => lines().length === 2, 'no line about the end')
-  const reqId = logs.find(({ msg }) => msg === 'incoming request')?.['reqId']
-  t.strictSame(lines().map(({ time, pid, hostname, durationMs, ...rest }) => rest), [
-    { level: 20, msg: 'websocket opened', websocket: id, reqId, route },
-    { level: 30, msg: 'websocket closed', websocket: id, reqId, ...end }
-  ])
-  t.ok(Number.isInteger(lines()[1]?.['durationMs']))
-  t.notMatch(JSON.stringify(lines()), /secret/)
 })
 
-void t.test('refusals and failures are published with their reason, and counted', async (t) => {
-  const { received, reaches } =
-    listen(t, 'upgrade:refused', 'message:refused', 'callback:failed')
-  const { app, url } = await startServer(t, (app) => {
+void t.test('counts closed connections by reason type and close code', async (t) => {
+  const { app, url, client } = await startSession(t)
+  const other = await connect(t, url('/rooms/2'))
+  client.close(4001, 'bye')
+  other.socket.terminate()
+  const route = () => app.websock.stats().routes[ROUTE]
+  await until(() => route()?.connections.open === 0 && route()?.connections.closing === 0)
+  t.strictSame(route()?.closed, { remote: { 4001: 1, 1006: 1 } })
+})
+
+void t.test('publishes the upgrade, opening and closing of a connection', async (t) => {
+  const { received, reaches } = listen(t, ...LIFECYCLE)
+  const { app, client } = await startSession(t)
+  client.close(4001, 'bye')
+  await reaches(3)
+  t.strictSame(received.map(([name]) => name), LIFECYCLE)
+  const [accepted, opened, closed] = received.map(([, message]) => message)
+  t.match(accepted, { route: ROUTE, request: { url: '/rooms/secret-room?token=secret-query' } })
+  t.strictSame(Object.keys(opened ?? {}).sort(), ['id', 'route', 'server'])
+  t.strictSame([opened?.['server'] === app, closed?.['server'] === app], [true, true])
+  const { server: _server, durationMs, ...summary } = closed ?? {}
+  t.type(durationMs, 'number')
+  t.strictSame(summary, { id: accepted?.['id'], error: undefined, ...SUMMARY })
+})
+
+void t.test('logs the opening and closing of a connection, without its secrets', async (t) => {
+  const { app, logs, client } = await startSession(t)
+  const [connection] = app.websock.connections
+  const websocket = connection?.ref.address
+  client.close(4001, 'bye')
+  await until(() => logs.some(({ msg }) => msg === 'websocket closed'))
+  const entries = logs.filter(isAboutWebsocket)
+  const reqId = logs.find(({ msg }) => msg === 'incoming request')?.['reqId']
+  t.strictSame(entries.map(({ time, pid, hostname, durationMs, ...rest }) => rest), [
+    { level: 20, msg: 'websocket opened', websocket, reqId, route: ROUTE },
+    { level: 30, msg: 'websocket closed', websocket, reqId, ...SUMMARY }
+  ])
+  t.ok(Number.isInteger(entries[1]?.['durationMs']))
+  t.notMatch(JSON.stringify(entries), /secret/)
+})
+
+function startFailingRoutes (t: Test) {
+  return startServer(t, (app) => {
     app.get('/', {
       schema: {
         querystring: Type.Object({ n: Type.Integer() }),
@@ -119,11 +142,16 @@ void t.test('refusals and failures are published with their reason, and counted'
       onRequest: (_request, reply, _done) => { reply.code(401).send('who?') }, websocketHandler: {}
     })
   })
+}
+
+void t.test('publishes and counts rejected upgrades with their reason', async (t) => {
+  const { received } = listen(t, 'upgrade:refused')
+  const { app, url } = await startFailingRoutes(t)
   const origin = 'https://elsewhere.example'
   for (const path of ['/?n=1', '/?n=x', '/slow', '/hook', '/none']) {
     await refused(url(path), path === '/?n=1' ? { origin } : {})
   }
-  const refusals = received.splice(0).map(([, message]) => message)
+  const refusals = received.map(([, message]) => message)
   t.strictSame(refusals.map(({ route, statusCode, code }) => [route, statusCode, code]), [
     ['/', 403, 'FST_WEBSOCK_ORIGIN_REFUSED'], ['/', 400, 'FST_ERR_VALIDATION'],
     ['/slow', 503, 'FST_WEBSOCK_UPGRADE_TIMEOUT'], ['/hook', 401, ''], ['', 404, '']
@@ -133,7 +161,11 @@ void t.test('refusals and failures are published with their reason, and counted'
   const { routes, upgradesRefused } = app.websock.stats()
   t.strictSame([routes['/']?.refused, routes['/hook']?.refused, upgradesRefused],
     [{ FST_ERR_VALIDATION: 1, FST_WEBSOCK_ORIGIN_REFUSED: 1 }, { 401: 1 }, { 404: 1 }])
+})
 
+void t.test('publishes and counts invalid messages and callback failures', async (t) => {
+  const { received, reaches } = listen(t, 'message:refused', 'callback:failed')
+  const { app, url } = await startFailingRoutes(t)
   const client = await connect(t, url('/?n=1'))
   for (const message of ['[', '{"n":"x"}', '{"n":"y"}', Buffer.from('{}'), '{"n":1}']) {
     client.send(message)
@@ -179,7 +211,7 @@ void t.test('paused and resumed reading, and a slow peer, are published', async 
   t.ok(received[2]?.[1]['bufferedBytes'] > 1000)
 })
 
-void t.test('an engine that connects, disconnects and has a gap is published', async (t) => {
+void t.test('publishes engine connects, disconnects and gaps', async (t) => {
   const { received, reaches } = listen(t, 'engine:up', 'engine:down', 'engine:gap')
   const network = new MemoryNetwork()
   const { app } = await startServer(t, () => {}, { websock: { engine: network.createEngine() } })
@@ -243,7 +275,7 @@ void t.test('callbacks are traced as by traceSync and tracePromise', async (t) =
   ])
 })
 
-void t.test('a subscriber that throws is an uncaught exception, and harms nobody', async (t) => {
+void t.test('a channel subscriber that throws does not affect the connection', async (t) => {
   const caught: unknown[] = []
   const listeners = process.listeners('uncaughtException')
   process.removeAllListeners('uncaughtException')
@@ -273,9 +305,7 @@ void t.test('a subscriber that throws is an uncaught exception, and harms nobody
 const DEBUG = 20
 const WARN = 40
 
-const isAboutWebsocket = ({ msg }: LogLine): boolean => msg.startsWith('websocket ')
-
-void t.test('the level and the fields are options, also of a route', async (t) => {
+void t.test('the connection log level and fields are configurable, also per route', async (t) => {
   const silent = { websocketOptions: { connectionLogLevel: 'silent' } } as const
   const { url, logs } = await startServer(t, (app) => {
     app.get('/warned', { websocketHandler: {} })
@@ -290,14 +320,14 @@ void t.test('the level and the fields are options, also of a route', async (t) =
     await client.closed
   }
   await until(() => logs.some(({ msg }) => msg === 'websocket closed'), 'no line about the end')
-  t.strictSame(logs.filter(isAboutWebsocket).map(({ time, pid, hostname, reqId, websocket, ...rest }) =>
-    rest), [
+  const entries = logs.filter(isAboutWebsocket)
+  t.strictSame(entries.map(({ time, pid, hostname, reqId, websocket, ...rest }) => rest), [
     { level: DEBUG, msg: 'websocket opened', route: '/warned' },
     { level: WARN, msg: 'websocket closed', route: '/warned', code: 1000 }
   ])
 })
 
-void t.test('the line has the code of an error, but not its text', async (t) => {
+void t.test('the close log entry has the code of an error, but not its message', async (t) => {
   const quota = Object.assign(new Error('secret text'), { code: 'E_QUOTA' })
   for (const [handleIn, ...expected] of [
     [(_message, _state, ws) => ws.stop(quota), 1011, 'E_QUOTA'],
@@ -315,7 +345,7 @@ void t.test('the line has the code of an error, but not its text', async (t) => 
   }
 })
 
-void t.test('what the client did wrong is logged, without its messages and headers', async (t) => {
+void t.test('logs client errors without the content of messages or headers', async (t) => {
   const Text = Type.String({ maxLength: 50 })
   const { port, logs } = await startServer(t, (app) => {
     app.get('/', {
@@ -361,6 +391,6 @@ void t.test('what the client did wrong is logged, without its messages and heade
     t.strictSame(linesWith('secret'), [])
     t.strictSame(linesWith('t0ken'), ['incoming request'], 'Fastify logs the URL')
     t.equal(linesWith('10.1.2.3').length, problem === undefined ? 1 : 0)
-    t.strictSame(linesWith('request completed'), [], 'an upgrade is none')
+    t.strictSame(linesWith('request completed'), [], 'Fastify never logs this for an upgrade')
   }
 })
