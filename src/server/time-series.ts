@@ -7,7 +7,7 @@ interface Entry<T> {
 }
 
 /** Samples of a value over time, in bounded memory. Older samples are kept more sparsely. */
-export class History<T> {
+export class TimeSeries<T> {
   #entries: ReadonlyArray<Entry<T>> = []
 
   get last (): Entry<T> | undefined {
