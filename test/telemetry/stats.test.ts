@@ -164,7 +164,9 @@ void t.test('counts dropped infos', async (t) => {
 
 void t.test('sampling estimates the total callback time within 1%', async (t) => {
   let now = 1
-  t.intercept(performance, 'now', { value: () => now })
+  // Not `t.intercept`, which records a stack trace for each of the many calls.
+  performance.now = () => now
+  t.teardown(() => Reflect.deleteProperty(performance, 'now'))
   const meter = new CallbackMeter()
   for (let call = 0; call < 25_700; call++) {
     if (call % 257 === 0) now += 1000
