@@ -2,6 +2,7 @@ import type { OutgoingFrame } from '../../../wire/frame.ts'
 import type { ReplyEncoder } from '../../connection/requests/protocol.ts'
 import { FST_WEBSOCK_UNSENDABLE } from '../../errors.ts'
 import { ignoreRejection, isThenable, messageOf } from '../../foreign-value.ts'
+import { exposeMarks } from '../../handler/events.ts'
 import { buildCheck, Mismatch } from '../check.ts'
 import { buildEncode, type EncodeOptions } from '../encode.ts'
 import { buildStrip } from '../strip.ts'
@@ -66,7 +67,7 @@ function buildEncodeWithCodec (
 ): EncodeResult {
   if (schema instanceof TypeToken) return (envelope, result) => encodeAsIs({ ...envelope, result })
   const strip = buildStrip(schema, compilers)
-  return (envelope, value) => encodeAsIs({ ...envelope, result: strip(value) })
+  return (envelope, value) => encodeAsIs({ ...envelope, result: strip(exposeMarks(value)) })
 }
 
 /** Undefined counts as well, for `z.void()`. It has no JSON form, so null stands in for it. */
