@@ -70,7 +70,7 @@ const talk = (room: string) =>
 
 /**
  * A chat with rooms. A message is broadcast to all sockets in the room, on every node when there is
- * an engine. docs/recipes/a-client-that-was-away.md explains how nothing is missed.
+ * an engine. docs/guides/message-history.md explains how nothing is missed.
  */
 export const chat: FastifyPluginAsyncTypebox = async (app) => {
   const listNicks = (room: string): string[] =>

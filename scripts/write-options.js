@@ -10,7 +10,7 @@ const { join } = require('node:path')
 const ts = require('typescript')
 
 const root = join(__dirname, '..')
-const PAGES = ['docs/cheatsheet.md', 'docs/options.md']
+const PAGES = ['docs/reference/cheatsheet.md', 'docs/reference/options.md']
 const LIST = /(<!-- (options|names): (\S+) (.+) -->\n)[^]*?(<!-- end -->)/g
 
 if (require.main === module) {
@@ -66,7 +66,7 @@ function describe (name, type, comment) {
     // The default shows these two.
     type: /^(number|boolean)$/.test(type) ? '' : `${type.replaceAll('readonly ', '')}, `,
     byDefault,
-    effect: effect.replace(/docs\/([\w-]+\.md(#[\w-]+)?)/g, '[$1]($1)')
+    effect: effect.replace(/docs\/([\w/-]+\.md(#[\w-]+)?)/g, '[$1](../$1)')
   }
 }
 

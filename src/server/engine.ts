@@ -40,7 +40,7 @@ export interface EngineListener {
  * A pub/sub adapter: carries bytes between the nodes of a cluster through a broker. An engine
  * belongs to one app.
  *
- * docs/engines.md lists the requirements, and the suite `engineConformance` of
+ * docs/reference/custom-engines.md lists the requirements, and the suite `engineConformance` of
  * `fastify-websock/testing/engines` checks them.
  */
 export interface Engine {

@@ -4,7 +4,8 @@ import createError from '@fastify/error'
  * Every coded error of the server, with its message and HTTP status. A message states the cause and
  * the remedy; where it ends in `%s`, the code that throws supplies them.
  *
- * docs/errors.md documents each error, and test/docs/reference.test.ts checks that the two agree.
+ * docs/reference/errors.md documents each error, and test/docs/reference.test.ts checks that the
+ * two agree.
  */
 
 // ── At startup

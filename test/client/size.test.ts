@@ -16,8 +16,8 @@ void t.test('the whole client has 7 kB at most', async (t) => {
   }
 })
 
-void t.test('docs/client.md has the size of the whole client', async (t) => {
-  const [, figure = ''] = /has ([\d ]+) bytes/.exec(readPage('docs/client.md')) ?? []
+void t.test('docs/guides/client.md has the size of the whole client', async (t) => {
+  const [, figure = ''] = /has ([\d ]+) bytes/.exec(readPage('docs/guides/client.md')) ?? []
   const [whole = ''] = Object.values(BUNDLES)
   const difference = Number(figure.replace(' ', '')) - measure(whole)
   t.ok(Math.abs(difference) < 20, `${figure} bytes, ${difference} too many`)

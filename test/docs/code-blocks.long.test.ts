@@ -20,10 +20,10 @@ import { compile } from '../helpers/typescript.ts'
 const root = resolve(__dirname, '../..')
 /** The blocks that are not checked here, by page and number, with the place of their check. */
 const ELSEWHERE = new Map([
-  ['docs/recipes/a-client-that-was-away.md 1', 'docs/readme.test.ts runs it; it has no types'],
+  ['docs/guides/message-history.md 1', 'docs/readme.test.ts runs it; it has no types'],
   ['README.md 2', 'docs/readme.test.ts runs it'],
-  ['docs/recipes/several-processes.md 2', 'engines/local-log.test.ts; Node 20 has no such types'],
-  ['docs/observing.md 4', 'telemetry/opentelemetry.test.ts runs it; channels need annotations']
+  ['docs/deployment/multiple-processes.md 2', 'engines/local-log.test.ts; Node 20 has no such types'],
+  ['docs/deployment/observability.md 4', 'telemetry/opentelemetry.test.ts runs it; channels need annotations']
 ])
 /** The languages of blocks without code of this library. */
 const OTHER_LANGUAGES = ['', 'html', 'json', 'nginx', 'promql', 'sh', 'text', 'yaml']

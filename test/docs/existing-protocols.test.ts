@@ -63,7 +63,7 @@ const USES: Readonly<Record<string, (t: Test, open: Open) => Promise<void>>> = {
   }
 }
 
-const page = readPage('docs/recipes/existing-protocols.md')
+const page = readPage('docs/guides/existing-protocols.md')
 const fragment = readFileSync(join(__dirname, 'fragments/route.txt'), 'utf8')
 const sections = [...page.matchAll(/^## (.+)$[^]*?^```ts route\n([^]*?)^```$/gm)]
 

@@ -1,7 +1,20 @@
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 
 export const ROOT = join(__dirname, '../..')
+
+/** The folders of the manual. */
+export const SECTIONS = ['getting-started', 'guides', 'deployment', 'reference']
+  .map((name) => `docs/${name}`)
+
+/** The pages that the package contains, as paths from the root of the repository. */
+export const PACKED_PAGES = [
+  'README.md',
+  'CHANGELOG.md',
+  'SECURITY.md',
+  'docs/index.md',
+  ...SECTIONS.flatMap((folder) => readdirSync(join(ROOT, folder)).map((name) => `${folder}/${name}`))
+]
 
 /** The text of a file, by its path from the root of the repository. */
 export function readPage (path: string): string {

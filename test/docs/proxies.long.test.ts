@@ -16,7 +16,7 @@ import { buildApp, startServer, type App } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 import { readPage, ROOT } from './pages.ts'
 
-const page = readPage('docs/recipes/proxies.md')
+const page = readPage('docs/deployment/reverse-proxies.md')
 
 const CLIENTS = 30
 
@@ -124,7 +124,7 @@ async function startProxy (
 }
 
 const [, PROGRAM = ''] = /```js\n(import cluster[^]*?)```/.exec(
-  readPage('docs/recipes/several-processes.md')
+  readPage('docs/deployment/multiple-processes.md')
 ) ?? []
 
 // pm2 and systemd signal every process; the first process signals the others once more.

@@ -1,4 +1,4 @@
-import { existsSync, readdirSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { compileFunction } from 'node:vm'
@@ -9,12 +9,10 @@ import { connect, until, type TestClient } from '../client/helpers.ts'
 import { openPage, skipWithout } from '../helpers/browser.ts'
 import { startProgram } from '../helpers/example.ts'
 import { startProxy } from '../helpers/proxy.ts'
-import { firstTable, linksOf, readPage, ROOT, tableUnder } from './pages.ts'
+import { firstTable, linksOf, PACKED_PAGES, readPage, ROOT, tableUnder } from './pages.ts'
 
 const skip = skipWithout('chromium')
 
-/** The pages in the package: see `files` of package.json. */
-const PACKED = /^(README|CHANGELOG|SECURITY|LICENSE|docs\/(recipes\/)?[\w-]+\.md$)/
 const README = readPage('README.md')
 
 void t.test('the chat of the README misses nothing, and has a console', async (t) => {
@@ -47,7 +45,7 @@ void t.test('the chat of the README misses nothing, and has a console', async (t
 })
 
 void t.test('with the recipe its chat misses and loses nothing', { skip }, async (t) => {
-  const recipe = readPage('docs/recipes/a-client-that-was-away.md')
+  const recipe = readPage('docs/guides/message-history.md')
   const url = await serve(t, filesOf(recipe))
   const proxy = await startProxy(t, Number(new URL(url).port))
   const { page: ann } = await openPage(t, `http://localhost:${proxy.port}/?nick=ann`)
@@ -84,27 +82,21 @@ void t.test('with the recipe its chat misses and loses nothing', { skip }, async
 })
 
 void t.test('links of the packed pages lead to packed files and to headings', async (t) => {
-  const folders = ['.', 'docs', 'docs/recipes']
-  const pages = folders.flatMap((folder) => readdirSync(join(ROOT, folder))
-    .filter((name) => name.endsWith('.md'))
-    .map((name) => join(folder, name)))
-    .filter((page) => PACKED.test(page))
-  t.ok(pages.includes('README.md') && pages.includes('docs/recipes/auth.md'))
-  for (const page of pages) {
+  for (const page of PACKED_PAGES) {
     for (const { path, anchor } of linksOf(page)) {
       t.ok(existsSync(join(ROOT, path)), `${page}: ${path}`)
       // Pictures are only on the site. They would be a third of the package.
-      if (!path.endsWith('.png')) t.match(path, PACKED, `${page}: not a link, but \`…\``)
+      const isPacked = PACKED_PAGES.includes(path) || /^LICENSE$|\.png$/.test(path)
+      t.ok(isPacked, `${page}: ${path} is not in the package, so name it without a link`)
       if (anchor !== '') t.ok(anchorsOf(path).includes(anchor), `${page}: ${path}#${anchor}`)
     }
   }
   t.ok(linksOf('README.md').length > 15)
 })
 
-void t.test('the figures of the README are those of docs/performance.md', async (t) => {
-  const measured = new Map(
-    firstTable(readPage('docs/performance.md')).map(([name = '', ...cells]) => [name, cells.at(-1)])
-  )
+void t.test('the figures of the README are those of docs/deployment/performance.md', async (t) => {
+  const table = firstTable(readPage('docs/deployment/performance.md'))
+  const measured = new Map(table.map(([name = '', ...cells]) => [name, cells.at(-1)]))
   const rows = tableUnder('Speed', README)
   t.equal(rows.length, 3)
   for (const [name = '', figure] of rows) t.equal(figure, measured.get(name), name)

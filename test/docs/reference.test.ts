@@ -11,7 +11,7 @@ import {
 import { channels } from '../../src/server/telemetry/channels.ts'
 import { CONNECTION_LOG_FIELDS } from '../../src/server/telemetry/connection-log.ts'
 import { closeCodes } from '../../src/wire/close-codes.ts'
-import { firstTable, linksOf, readPage, ROOT, tableUnder } from './pages.ts'
+import { firstTable, linksOf, PACKED_PAGES, readPage, ROOT, tableUnder } from './pages.ts'
 
 interface Described { readonly name: string, readonly byDefault: string, readonly effect: string }
 
@@ -21,8 +21,8 @@ const { PAGES, fillIn, readOptions } = require('../../scripts/write-options.js')
   readOptions: (file: string, name: string) => Described[]
 }
 
-void t.test('docs/errors.md has each error code with its status, and no other', async (t) => {
-  const documented = [...readPage('docs/errors.md')
+void t.test('docs/reference/errors.md has each error code with its status, and no other', async (t) => {
+  const documented = [...readPage('docs/reference/errors.md')
     .matchAll(/^(?:- )?`(FST_WEBSOCK_\w+)`(?: \((\d+)\))?/gm)]
     .map(([, code, status = '500']) => `${code} ${status}`)
   const defined = Object.entries(errors).map(([name, Constructor]) => {
@@ -33,14 +33,14 @@ void t.test('docs/errors.md has each error code with its status, and no other', 
   t.strictSame(documented.sort(), defined.sort())
 })
 
-void t.test('docs/errors.md has each close code by its name, and no other', async (t) => {
-  const documented = tableUnder('Close codes', readPage('docs/errors.md'))
+void t.test('docs/reference/errors.md has each close code by its name, and no other', async (t) => {
+  const documented = tableUnder('Close codes', readPage('docs/reference/errors.md'))
     .map(([name, code]) => [name?.replaceAll('`', ''), Number(code)])
   t.strictSame(documented, Object.entries(closeCodes))
 })
 
-void t.test('docs/cheatsheet.md names each callback and call', (t) => {
-  const page = readPage('docs/cheatsheet.md')
+void t.test('docs/reference/cheatsheet.md names each callback and call', (t) => {
+  const page = readPage('docs/reference/cheatsheet.md')
   for (const [file = '', interfaces = ''] of [
     ['server/handler/handler.ts', 'HandlerWithHandleIn|Callbacks'],
     ['server/handler/context.ts', 'BaseContext|Context'],
@@ -89,12 +89,11 @@ void t.test('the comment of each option has its default and its bounds', (t) => 
 })
 
 void t.test('each sentence stands on one page, and a default that it names is right', (t) => {
-  const pages = ['README.md', 'SECURITY.md', ...['docs', 'docs/recipes'].flatMap((folder) =>
-    readdirSync(join(ROOT, folder)).map((name) => join(folder, name)))]
+  const pages = PACKED_PAGES.filter((page) => page !== 'CHANGELOG.md')
   const owners = new Map<string, string>()
   const options = { ...PLUGIN_OPTIONS, ...nested('drain', DRAIN_OPTIONS) } as
     Readonly<Record<string, readonly unknown[]>>
-  for (const page of pages.filter((name) => name.endsWith('.md'))) {
+  for (const page of pages) {
     const text = readPage(page).replace(/```[^]*?```/g, '')
     for (const line of new Set(text.split('\n').map((each) => each.replace(/^[\s-]+/, '')))) {
       if (line.length < 50) continue
@@ -135,7 +134,7 @@ function valueOf (words: string): unknown {
 }
 
 void t.test('the grace period for Kubernetes is as long as app.close() can take', async (t) => {
-  const page = readPage('docs/recipes/rolling-deploys.md')
+  const page = readPage('docs/deployment/graceful-shutdown.md')
   const [, manifest = ''] = /```yaml\n([^]*?)```/.exec(page) ?? []
   const { spec } = parse(manifest) as { spec: { terminationGracePeriodSeconds: number } }
   const [, drainMs] = DRAIN_OPTIONS.timeoutMs
@@ -156,8 +155,8 @@ void t.test('the table of promises names tests that exist', async (t) => {
   }
 })
 
-void t.test('docs/security.md has the first figures of test/hostile/results.md', async (t) => {
-  const rows = tableUnder('Tested against', readPage('docs/security.md'))
+void t.test('docs/deployment/security.md has the first figures of test/hostile/results.md', async (t) => {
+  const rows = tableUnder('Tested against', readPage('docs/deployment/security.md'))
   const measured = firstTable(readPage('test/hostile/results.md'))
   t.ok(rows.length > 6)
   for (const row of rows) t.strictSame(row, measured.find(([name]) => name === row[0]))
@@ -169,20 +168,20 @@ void t.test('each log line has one row, and its text is in src/', async (t) => {
     .map((name) => readPage(join('src', String(name))).replace(/' \+\n\s*'/g, ''))
     .join('\n')
   const lines = [
-    ...tableUnder('Log lines', readPage('docs/observing.md')).map(([, line = '']) => line),
-    ...tableUnder('What to watch', readPage('docs/operating.md')).map(([line = '']) => line)
+    ...tableUnder('Log lines', readPage('docs/deployment/observability.md')).map(([, line = '']) => line),
+    ...tableUnder('What to watch', readPage('docs/deployment/redis-and-nats.md')).map(([line = '']) => line)
   ]
   t.ok(lines.length > 20)
   t.equal(new Set(lines).size, lines.length)
   for (const line of lines) t.ok(source.includes(line.replace(/^… ?|: …$/g, '')), line)
 })
 
-void t.test('docs/security.md names only options that exist', async (t) => {
+void t.test('docs/deployment/security.md names only options that exist', async (t) => {
   // Words in camel case are options of the plugin, except these.
   const others = new Set([
     'trustProxy', 'setErrorHandler', 'requestTimeout', 'maxLength', 'maxItems'
   ])
-  const words = [...readPage('docs/security.md').matchAll(/`([a-z]+[A-Z][A-Za-z]*)`/g)]
+  const words = [...readPage('docs/deployment/security.md').matchAll(/`([a-z]+[A-Z][A-Za-z]*)`/g)]
   t.ok(words.length > 20)
   for (const [, word = ''] of words) t.ok(word in PLUGIN_OPTIONS || others.has(word), word)
 })
@@ -201,9 +200,9 @@ void t.test('each advisory of test/docs/advisories.md has tests that exist', asy
   }
 })
 
-const OBSERVING = readPage('docs/observing.md')
+const OBSERVING = readPage('docs/deployment/observability.md')
 
-void t.test('docs/observing.md has each metric with its labels, and no other', (t) => {
+void t.test('docs/deployment/observability.md has each metric with its labels, and no other', (t) => {
   const namesIn = (cell = ''): string[] =>
     [...cell.matchAll(/`(\w+)`/g)].map(([, name = '']) => name)
   const rows = tableUnder('Metrics', OBSERVING).flatMap(([labels, names]) =>
@@ -221,7 +220,7 @@ void t.test('docs/observing.md has each metric with its labels, and no other', (
   t.end()
 })
 
-void t.test('docs/observing.md has each channel, and no other', (t) => {
+void t.test('docs/deployment/observability.md has each channel, and no other', (t) => {
   const rows = [...OBSERVING.matchAll(/^\| `(fastify-websock:[\w:]+)` \|/gm)]
     .map(([, name]) => name)
   t.strictSame(rows.sort(), Object.values(channels).map(({ name }) => name).sort())
@@ -229,7 +228,7 @@ void t.test('docs/observing.md has each channel, and no other', (t) => {
   t.end()
 })
 
-void t.test('docs/observing.md has each field, and no other', (t) => {
+void t.test('docs/deployment/observability.md has each field, and no other', (t) => {
   const table = OBSERVING.slice(OBSERVING.indexOf('## One log line'))
   const rows = [...table.matchAll(/^\| (`\w+`(?:, `\w+`)*) \|/gm)]
     .flatMap(([, names = '']) => names.replaceAll('`', '').split(', '))
@@ -255,7 +254,7 @@ void t.test('package.json, package-lock.json and CHANGELOG.md have one version',
 })
 
 void t.test('the packed file has the name that the pages install', async (t) => {
-  for (const page of ['README.md', 'docs/tutorial.md']) {
+  for (const page of ['README.md', 'docs/getting-started/tutorial.md']) {
     const names = readPage(page).match(/fastify-websock-[\w.-]+\.tgz/g)
     t.strictSame(names, [`fastify-websock-${manifest.version}.tgz`], page)
   }

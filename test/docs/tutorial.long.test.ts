@@ -12,12 +12,12 @@ import { connect } from '../helpers/client.ts'
 import { startProgram } from '../helpers/example.ts'
 import type { Teardown } from '../helpers/server.ts'
 
-// Runs the commands of docs/tutorial.md in an empty folder, except `npm install`: only the packages
+// Runs the commands of docs/getting-started/tutorial.md in an empty folder, except `npm install`: only the packages
 // that it names are linked from this repository. Node 20 has the global WebSocket of the client
 // behind a flag.
 
 const root = resolve(__dirname, '../..')
-const page = readFileSync(join(root, 'docs/tutorial.md'), 'utf8')
+const page = readFileSync(join(root, 'docs/getting-started/tutorial.md'), 'utf8')
 const OLD_NODE = Number(process.versions.node.split('.')[0]) < 22
 
 const env = (variables: NodeJS.ProcessEnv = {}): NodeJS.ProcessEnv => ({

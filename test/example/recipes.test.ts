@@ -98,12 +98,12 @@ void t.test('away: a client that comes back gets what it has missed', async (t) 
   }
 })
 
-void t.test('away: so does the component of docs/recipes/react.md, in StrictMode', {
+void t.test('away: so does the component of docs/guides/react.md, in StrictMode', {
   skip: skipWithout('chromium')
 }, async (t) => {
   const server = await start(t, 'away')
   const proxy = await startProxy(t, server.port)
-  const [, recipe = ''] = /```tsx\n([^]*?)```/.exec(readPage('docs/recipes/react.md')) ?? []
+  const [, recipe = ''] = /```tsx\n([^]*?)```/.exec(readPage('docs/guides/react.md')) ?? []
   const build = (platform: 'browser' | 'node', last: string): string => buildSync({
     stdin: {
       contents: `${recipe}
@@ -149,7 +149,8 @@ void t.test('away: so does the component of docs/recipes/react.md, in StrictMode
 void t.test('away: the program for other clients misses nothing and loses nothing', async (t) => {
   const server = await start(t, 'away')
   const proxy = await startProxy(t, server.port)
-  const [, program = ''] = /```js\n([^]*?)```/.exec(readPage('docs/other-clients.md')) ?? []
+  const guide = readPage('docs/reference/wire-protocol.md')
+  const [, program = ''] = /```js\n([^]*?)```/.exec(guide) ?? []
   t.ok(program.split('\n').length <= 31)
   const printed: string[] = []
   let isOver = false

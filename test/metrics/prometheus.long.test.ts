@@ -9,7 +9,7 @@ import { startPrometheus } from '../helpers/prometheus.ts'
 
 const skip = skipWithout('prometheus') || skipWithout('redis-server')
 
-void t.test('the queries of docs/observing.md answer the six questions', { skip }, async (t) => {
+void t.test('the queries of the manual answer the six questions', { skip }, async (t) => {
   const redis = await startRedis(t)
   const server = await startExample(t, 0, { REDIS_URL: `redis://127.0.0.1:${redis.port}` })
   const untilAnswered = await startPrometheus(t, server.port)
@@ -47,7 +47,8 @@ void t.test('the queries of docs/observing.md answer the six questions', { skip 
     'topk(5,': /"callback":"handleIn"/
   }
   const queries = Array.from(
-    readPage('docs/observing.md').matchAll(/```promql\n([^]*?)```/g), ([, query]) => query ?? '')
+    readPage('docs/deployment/observability.md').matchAll(/```promql\n([^]*?)```/g),
+    ([, query]) => query ?? '')
   t.ok(queries.length > 12)
   for (const query of queries) {
     const [, wanted = /./] = Object.entries(answers).find(([part]) => query.includes(part)) ?? []

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import t from 'tap'
+import { SECTIONS } from '../docs/pages.ts'
 import ts from 'typescript'
 import * as client from '../../src/client/index.ts'
 import * as plugin from '../../src/index.ts'
@@ -63,12 +64,12 @@ void t.test('the package', async (t) => {
     t.strictSame(files.sort(), [
       'CHANGELOG.md', 'LICENSE', 'README.md', 'SECURITY.md', 'dist', 'docs', 'package.json'
     ])
-    const pages = await readdir(join(dir, 'node_modules/fastify-websock/docs/recipes'))
-    t.ok(pages.includes('auth.md'))
+    const pages = await readdir(join(dir, 'node_modules/fastify-websock/docs/guides'))
+    t.ok(pages.includes('authentication.md'))
   })
 
-  await t.test('is as large as docs/compatibility.md says, and no larger', async (t) => {
-    const page = await readFile(join(root, 'docs/compatibility.md'), 'utf8')
+  await t.test('is as large as the installation page says, and no larger', async (t) => {
+    const page = await readFile(join(root, 'docs/getting-started/installation.md'), 'utf8')
     const [, packed, unpacked] = /(\d+) kB packed, (\d+) kB unpacked/.exec(page) ?? []
     for (const [stated, bytes] of [[packed, size], [unpacked, unpackedSize]] as const) {
       const limit = Number(stated) * 1000
@@ -185,7 +186,7 @@ async function pack (dir: string, { files }: { files: string[] }) {
     await cp(join(root, name), join(stage, name))
   }
   await cp(join(root, 'dist'), join(stage, 'dist'), { recursive: true, filter: hasSource })
-  for (const folder of ['docs', 'docs/recipes']) {
+  for (const folder of ['docs', ...SECTIONS]) {
     await mkdir(join(stage, folder))
     const pages = (await readdir(join(root, folder))).filter((name) => name.endsWith('.md'))
     for (const name of pages) await cp(join(root, folder, name), join(stage, folder, name))

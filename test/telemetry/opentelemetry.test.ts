@@ -5,7 +5,7 @@ import { promisify } from 'node:util'
 import t from 'tap'
 import { readPage, ROOT } from '../docs/pages.ts'
 
-/** Follows the recipe of docs/observing.md: an app with one client. Prints its spans as JSON. */
+/** Follows the observability guide: an app with one client. Prints its spans as JSON. */
 const PROGRAM = `
 import { FastifyOtelInstrumentation } from '@fastify/otel'
 import { InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node'
@@ -62,7 +62,7 @@ interface Span {
 
 void t.test('each callback is a root span that is linked to the upgrade', async (t) => {
   const [, recipe = ''] =
-    /<!-- recipe -->\s+```js\n([^]*?)```/.exec(readPage('docs/observing.md')) ?? []
+    /<!-- recipe -->\s+```js\n([^]*?)```/.exec(readPage('docs/deployment/observability.md')) ?? []
   const lines = recipe.trimEnd().split('\n').length
   t.ok(lines > 20 && lines <= 40, `${lines} lines`)
   // In the root folder, where packages are found.

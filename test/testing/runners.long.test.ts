@@ -1,4 +1,4 @@
-// Runs the test of docs/testing.md with each test runner.
+// Runs the test of docs/guides/testing.md with each test runner.
 import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
@@ -9,7 +9,7 @@ import ts from 'typescript'
 
 const execute = promisify(execFile)
 const ROOT = join(__dirname, '../..')
-const PAGE = readFileSync(join(ROOT, 'docs/testing.md'), 'utf8')
+const PAGE = readFileSync(join(ROOT, 'docs/guides/testing.md'), 'utf8')
 
 /** The first block of the page that imports the entry. */
 const [, example = ''] =
@@ -41,7 +41,7 @@ async function run (
 const NEVER_SAID =
   /no message with the event never within 3000 ms[^]*← {"event":"here","nicks":\["ann"\]}/
 
-void t.test('node:test runs the test of docs/testing.md, which can fail', async (t) => {
+void t.test('node:test runs the test of docs/guides/testing.md, which can fail', async (t) => {
   t.ok(example.trimEnd().split('\n').length <= 15, example)
   const mocked = withMockedTimers(program, 'node:test', 'mock', 'mock.timers.reset()')
   t.match(await run(t, mocked, ['--test']), { code: 0, output: /pass 1/ }, 'mocked timers')
@@ -50,7 +50,7 @@ void t.test('node:test runs the test of docs/testing.md, which can fail', async 
   t.match(failed.output, NEVER_SAID)
 })
 
-void t.test('vitest runs the test of docs/testing.md, which can fail', async (t) => {
+void t.test('vitest runs the test of docs/guides/testing.md, which can fail', async (t) => {
   const source = program.replace("from 'node:test'", "from 'vitest'")
     .replace('async (t)', 'async ({ onTestFinished })')
     .replace('t.after(', 'onTestFinished(')

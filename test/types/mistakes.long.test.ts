@@ -46,8 +46,8 @@ void t.test('each mistake has the error text that follows it', async (t) => {
   }
 })
 
-void t.test('docs/types.md has only texts that TypeScript prints', async (t) => {
-  const rows = tableUnder('Compile errors', readPage('docs/types.md'))
+void t.test('docs/guides/typescript.md has only texts that TypeScript prints', async (t) => {
+  const rows = tableUnder('Compile errors', readPage('docs/guides/typescript.md'))
   t.equal(rows.length, 14)
   const errors = paths.flatMap(errorsOf)
   for (const [cell = ''] of rows) {
