@@ -1,4 +1,4 @@
-// The server asks: a message with a reference, which `answer` repeats.
+// `client.answer`: the server sends a question with a ref, and the answer repeats the ref.
 import t, { type Test } from 'tap'
 import type { WebSocket } from 'ws'
 import type { TypeBoxTypeProvider } from '@fastify/type-provider-typebox'
@@ -8,43 +8,58 @@ import { withTypeProvider, type ContractOf } from '../../src/index.ts'
 import { startServer } from '../helpers/server.ts'
 import { until as untilTrue } from '../helpers/until.ts'
 import { connect, defer, ownWebSocket, startScripted, until, type Message } from './helpers.ts'
+import { Simulation } from './simulation.ts'
 
 const REF = '123456789012345'
 const ask = (socket: WebSocket, question: object): void => {
   socket.send(JSON.stringify({ event: 'confirm', ref: REF, ...question }))
 }
 
-/** A function that must not be asked. */
+/** Returns a callback that fails the test when it is called. */
 const never = (t: Test, why: string) => (): Message => { t.fail(why); return { event: 'no' } }
 
-/** A server that asks each new client. */
+/** Starts a server that sends these questions on each connection. */
 const startAsking = (t: Test, questions: object[]) => startScripted(t, ({ socket }) => {
   for (const question of questions) ask(socket, question)
 })
 
-void t.test('a question is answered with its reference, before what is queued', async (t) => {
-  const server = await startAsking(t, [{ n: 1 }, { n: 2, ref: 7 }, { n: 3, ref: undefined }])
-  const client = connect(t, server.url, { queue: { messagesPerSecond: 2 } })
-  client.answer('confirm', never(t, 'a newer function answers'))
-  const end = client.answer('confirm', never(t, 'it was removed'))
-  client.answer('confirm', async ({ n = 0 }) => Promise.resolve({ event: 'yes', n }))
-  end()
-  for (const event of ['a', 'b', 'c']) client.send({ event })
-  await untilTrue(() => server.received.length === 5)
-  t.strictSame(server.received.filter(({ event }) => event === 'yes'), [
-    { event: 'yes', n: 1, ref: REF }, { event: 'yes', n: 2, ref: 7 }
-  ])
-  t.equal(server.received.at(-1)?.event, 'c')
+void t.test('answers each message that has a ref, and repeats the ref', async (t) => {
+  const server = await startAsking(t, [{ n: 1 }, { n: 2, ref: undefined }, { n: 3, ref: 7 }])
+  const client = connect(t, server.url)
+  client.answer('confirm', async ({ n = 0 }) => ({ event: 'yes', n }))
+  await untilTrue(() => server.received.length === 2)
+  t.strictSame(server.received, [{ event: 'yes', n: 1, ref: REF }, { event: 'yes', n: 3, ref: 7 }])
 })
 
-void t.test('an answer to a request is no question', async (t) => {
+void t.test('calls only the newest callback that has not been removed', async (t) => {
+  const server = await startAsking(t, [{}])
+  const client = connect(t, server.url)
+  client.answer('confirm', never(t, 'a newer callback answers'))
+  client.answer('confirm', () => ({ event: 'yes' }))
+  const remove = client.answer('confirm', never(t, 'it was removed'))
+  remove()
+  await untilTrue(() => server.received.length === 1)
+  t.strictSame(server.received, [{ event: 'yes', ref: REF }])
+})
+
+void t.test('sends an answer ahead of queued messages', async (t) => {
+  const sim = new Simulation(t, { queue: { messagesPerSecond: 2 } })
+  sim.client.answer('confirm', () => ({ text: 'answer' }))
+  for (const text of ['a', 'b']) sim.client.send({ text })
+  await sim.settle()
+  sim.socket.push({ event: 'confirm', ref: REF })
+  await sim.clock.advance(500)
+  t.strictSame(sim.textsByConnection, [['a', 'answer', 'b']])
+})
+
+void t.test('does not treat the response to a request as a question', async (t) => {
   const server = await startScripted(t)
   const client = connect(t, server.url)
-  client.answer('answer', never(t, 'it was asked by the client'))
+  client.answer('answer', never(t, 'the ref belongs to a request'))
   await client.request({ event: 'ask' })
 })
 
-void t.test('an answer is sent on the connection that asked, and on no later one', async (t) => {
+void t.test('does not send an answer on a later connection', async (t) => {
   const server = await startScripted(t, ({ socket, index }) => { if (index === 0) ask(socket, {}) })
   const client = connect(t, server.url)
   const asked = defer<void>('question')
@@ -59,7 +74,7 @@ void t.test('an answer is sent on the connection that asked, and on no later one
   t.strictSame(server.received.map(({ event }) => event), ['ask'])
 })
 
-void t.test('what fails is reported and not answered, nothing is an empty answer', async (t) => {
+void t.test('reports a failing callback, and sends only the ref for undefined', async (t) => {
   const server = await startAsking(t, [{ n: 1 }, { n: 2 }, { n: 3 }])
   const errors: unknown[] = []
   const client = connectClient(server.url, {
@@ -75,7 +90,7 @@ void t.test('what fails is reported and not answered, nothing is an empty answer
   t.match(errors, ['not now', /BigInt/])
 })
 
-void t.test('`answer` answers `ws.ask`, with the types of the route', async (t) => {
+void t.test('answers ws.ask, with the types of the route', async (t) => {
   const route = withTypeProvider<TypeBoxTypeProvider>().defineWebsocketRoute({
     schema: {
       websocket: {

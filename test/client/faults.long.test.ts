@@ -9,7 +9,6 @@ import websock, { typed } from '../../src/index.ts'
 import { openPage, skipWithout } from '../helpers/browser.ts'
 import { buildApp, type Teardown } from '../helpers/server.ts'
 import { startProxy } from '../helpers/proxy.ts'
-import { LONG } from '../helpers/scale.ts'
 import { startServerProcess } from '../helpers/server-process.ts'
 import { until } from '../helpers/until.ts'
 import { serve, startScripted, type Message } from './helpers.ts'
@@ -21,7 +20,7 @@ interface Plan {
   readonly answers: number
   readonly pauseMs?: number
   readonly pingMs?: number
-  /** An address that returns a fresh token for each attempt. */
+  /** A URL that returns a fresh token for each attempt. */
   readonly tokens?: string
   /** A close code after which `shouldReconnect` returns true. */
   readonly retryCode?: number
@@ -32,7 +31,7 @@ interface Plan {
   readonly fault?: 'sleep' | 'offline'
 }
 
-/** The numbers of the answered requests, the codes of the failed ones, how connections ended. */
+/** The numbers of the answered requests, the codes of the failed ones, and the closes. */
 type Outcome = Awaited<ReturnType<typeof converse>>
 type Run = (plan: Plan) => Promise<Outcome>
 
@@ -74,9 +73,9 @@ async function converse (
   }
   const { now } = Date
   const end = performance.now() + 60_000
-  const goesOn = (): boolean =>
+  const shouldContinue = (): boolean =>
     outcome.answered.length < plan.answers && !outcome.closed && performance.now() < end
-  for (let n = 0; goesOn(); n++) {
+  for (let n = 0; shouldContinue(); n++) {
     if (n === 1 && fault === 'sleep') {
       for (const since = performance.now(); performance.now() < since + 500;);
       Date.now = () => now() + 8 * 3_600_000
@@ -130,7 +129,7 @@ function checkOnce (t: Test, { answered }: Outcome, received: readonly Message[]
 }
 
 const cases: Record<string, (t: Test, run: Run) => Promise<void>> = {
-  async 'a server that is killed and comes back' (t, run) {
+  async 'reconnects after the server is killed and restarted' (t, run) {
     let server = await startServerProcess(t, 'client-server.js')
     const { port } = server
     const outcome = run({ url: `ws://127.0.0.1:${port}/ask`, answers: 20 })
@@ -141,7 +140,7 @@ const cases: Record<string, (t: Test, run: Run) => Promise<void>> = {
     t.match(await outcome, { answered: { length: 20 }, ends: [{ code: 1006 }] })
   },
 
-  async 'a server that stalls, which a ping notices' (t, run) {
+  async 'detects by a ping that the server has stopped reading' (t, run) {
     const server = await startScripted(t, ({ socket, index }) => {
       if (index > 0) return
       // The server stops reading, and TCP stays open.
@@ -153,19 +152,19 @@ const cases: Record<string, (t: Test, run: Run) => Promise<void>> = {
     checkOnce(t, outcome, server.received)
   },
 
-  async 'a server process that stands still, and goes on' (t, run) {
+  async 'reconnects when the server process is frozen' (t, run) {
     const server = await startServerProcess(t, 'client-server.js')
     const proxy = await startProxy(t, server.port)
     const outcome = run({ url: `ws://127.0.0.1:${proxy.port}/ask`, answers: 20, pingMs: 100 })
     await server.next('asked')
     server.child.kill('SIGSTOP')
-    // The client has given the first connection up, whose end the server has not seen.
+    // The client has dropped its first connection, which the frozen server has not noticed.
     await until(() => proxy.connections === 2)
     server.child.kill('SIGCONT')
     t.match(await outcome, { answered: { length: 20 }, ends: [{ reason: 'no answer' }] })
   },
 
-  async 'a computer that sleeps for a night' (t, run) {
+  async 'reconnects after the computer has slept for a night' (t, run) {
     const server = await startScripted(t)
     const outcome = await run({ url: server.url, answers: 20, pingMs: 100, fault: 'sleep' })
     t.match(outcome, { answered: { length: 20 }, ends: [{ reason: 'asleep' }], closed: false })
@@ -173,9 +172,9 @@ const cases: Record<string, (t: Test, run: Run) => Promise<void>> = {
     checkOnce(t, outcome, server.received)
   },
 
-  async 'a computer without a network' (t, run) {
+  async 'does not give up while the computer is offline' (t, run) {
     const server = await startScripted(t, ({ socket, index }) => {
-      // The first answer has left.
+      // The first response has been sent by now.
       if (index === 0) socket.once('message', () => socket.close(1012))
     }, (socket, index) => {
       const refuse = index > 0 && index < 12
@@ -188,7 +187,7 @@ const cases: Record<string, (t: Test, run: Run) => Promise<void>> = {
     checkOnce(t, outcome, server.received)
   },
 
-  async 'a server that drains, refuses with 503, and is replaced' (t, run) {
+  async 'reconnects when the server drains and is replaced' (t, run) {
     const received: Message[] = []
     let asked = (): void => {}
     const enough = new Promise<void>((resolve) => { asked = resolve })
@@ -221,14 +220,19 @@ const cases: Record<string, (t: Test, run: Run) => Promise<void>> = {
     checkOnce(t, ended, received)
   },
 
-  async 'a proxy that cuts idle connections, which pings keep open' (t, run) {
+  async 'reconnects when a proxy drops the idle connection' (t, run) {
     const server = await startScripted(t)
     const { port } = await idleProxy(t, server.port, 800)
     const cut = await run({ url: `ws://127.0.0.1:${port}/`, answers: 2, pauseMs: 1200 })
     t.match(cut, { answered: { length: 2 }, ends: [{ code: 1006 }] })
     checkOnce(t, cut, server.received)
+  },
+
+  async 'pings keep a proxy from dropping the connection' (t, run) {
+    const server = await startScripted(t)
+    const { port } = await idleProxy(t, server.port, 800)
     const url = `ws://127.0.0.1:${port}/`
-    // Up to three runs, because a pause of the client's process is silence, too.
+    // Up to three runs, because the connection is also idle while the client's process is blocked.
     for (let runs = 1; ; runs++) {
       const before = server.upgrades
       const kept = await run({ url, answers: 2, pauseMs: 1200, pingMs: 50 })
@@ -239,7 +243,7 @@ const cases: Record<string, (t: Test, run: Run) => Promise<void>> = {
     }
   },
 
-  async 'a token that expires, with a fresh one for each attempt' (t, run) {
+  async 'fetches a fresh token when the old one expires' (t, run) {
     const expired = new Set<string | null>()
     const tokenOf = (url = ''): string | null => new URL(url, 'http://x').searchParams.get('token')
     const server = await startScripted(t, ({ socket, request }) => {
@@ -271,7 +275,7 @@ const cases: Record<string, (t: Test, run: Run) => Promise<void>> = {
     t.match(without, { closed: true, ends: { length: Number } }, 'without shouldReconnect')
   },
 
-  async 'a server that sends wrong messages' (t, run) {
+  async 'reports undecodable messages and stays connected' (t, run) {
     const server = await startScripted(t, ({ socket }) => socket.on('message', () => {
       for (const text of [
         '', '{', 'undefined', '[1', '"\u2028', 'null', '0', '[]', '{"event":{}}', '{"ref":{}}',
@@ -284,11 +288,11 @@ const cases: Record<string, (t: Test, run: Run) => Promise<void>> = {
     t.ok(outcome.errors.length >= 12 && outcome.errors.every((code) => code === 'undecodable'))
   },
 
-  async 'a server that sends bad frames' (t, run) {
+  async 'reconnects after each kind of invalid frame' (t, run) {
     const bad = [
       [0x83, 0], // a reserved opcode
       [0xc1, 1, 0x31], // a reserved bit
-      [0x81, 2, 0xc3, 0x28], // no UTF-8
+      [0x81, 2, 0xc3, 0x28], // invalid UTF-8
       [0x89, 126, 0, 126], // a ping that is too long
       [0x88, 1, 3], // half a close code
       [0x88, 2, 3, 0xed], // 1005, which is never sent
@@ -314,7 +318,7 @@ void t.test('in Node, over ws', async (t) => {
   for (const [name, run] of Object.entries(cases)) await t.test(name, (t) => run(t, runInNode))
 })
 
-const skip = LONG ? skipWithout('chromium') : 'in the long run'
+const skip = skipWithout('chromium')
 
 void t.test('in Chromium', { skip, timeout: 180_000 }, async (t) => {
   const run = await openRunner(t)

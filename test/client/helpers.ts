@@ -16,10 +16,10 @@ export interface Message {
 export interface Chat { readonly send: Message, readonly receive: Message }
 export type TestClient = Client<Chat>
 
-/** The option `WebSocket`: none where it is a global (Node 22), otherwise that of ws. */
+/** The `WebSocket` option: unset where there is a global one (Node 22), or else that of ws. */
 export const ownWebSocket = 'WebSocket' in globalThis ? {} : { WebSocket }
 
-/** Connects a client with short waits. It is closed when the test ends. */
+/** Connects a client with a short backoff. It is closed when the test ends. */
 export function connect (
   t: Teardown, url: Parameters<typeof connectClient>[0],
   options: ClientOptions<Chat, 'event', 'ref'> = {}
@@ -30,7 +30,7 @@ export function connect (
   return client
 }
 
-/** Resolves with the first state of this status, the current one included. */
+/** Resolves with the current or next state that has this status. */
 export function until<S extends ClientState['status']> (
   client: TestClient, status: S
 ): Promise<Extract<ClientState, { status: S }>> {
@@ -39,7 +39,7 @@ export function until<S extends ClientState['status']> (
   return promise.finally(end)
 }
 
-/** A promise and its resolve function. It rejects after 20 s. */
+/** Returns a promise and its resolve function. The promise rejects after 20 s. */
 export function defer<T> (what: string): { promise: Promise<T>, resolve: (value: T) => void } {
   let resolve!: (value: T) => void
   const promise = new Promise<T>((_resolve, reject) => {
@@ -77,19 +77,16 @@ export async function serve (t: Teardown, answer: RequestListener): Promise<stri
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}/`
 }
 
-/** `index` counts from 0. */
-interface Visit { socket: WebSocket, request: IncomingMessage, index: number }
-
-export type ScriptedServer = Awaited<ReturnType<typeof startScripted>>
+/** `index` counts the upgrade requests from 0. */
+interface Connection { socket: WebSocket, request: IncomingMessage, index: number }
 
 /**
- * A bare ws server. `script` is called for each connection. The server answers requests with `{
- * event: 'answer', ref }`. `refuse` may answer an upgrade itself, and then returns true. The server
- * is stopped when the test ends.
+ * Starts a plain ws server until the test ends. It echoes each `ask` message as an `answer`.
+ * `script` is called for each connection. `refuse` returns true when it has rejected an upgrade.
  */
 export async function startScripted (
   t: Teardown,
-  script: (visit: Visit) => void = () => {},
+  script: (connection: Connection) => void = () => {},
   refuse: (socket: Socket, index: number, request: IncomingMessage) => boolean = () => false,
   port = 0
 ) {
@@ -128,7 +125,7 @@ export async function startScripted (
   return {
     port: at,
     url: `ws://127.0.0.1:${at}/`,
-    /** The number of upgrade requests, refused ones included. */
+    /** The number of upgrade requests, including rejected ones. */
     get upgrades () { return upgrades },
     received,
     sockets: wss.clients as ReadonlySet<WebSocket>,

@@ -18,17 +18,17 @@ import { createElement, StrictMode, useSyncExternalStore } from 'react'
 import { createRoot } from 'react-dom/client'
 import { derived, get } from 'svelte/store'
 
-// A random wait may be much shorter than its bound.
+// Without this, a random delay could be much shorter than its ceiling.
 Math.random = () => 0.9
 const waits = { firstWaitMs: 100_000, maxWaitMs: 100_000 }
 const url = ({ position }) => \`\${window.url}?since=\${position}\`
 
 window.open = (options) => { window.client = connect(url, { ...waits, ...options }) }
-// Lists what it hears, and sends a number whenever it has to wait for a connection.
+// Records received messages, and queues a number at each disconnect.
 window.converse = () => {
-  window.heard = []
+  window.received = []
   window.sent = []
-  window.client.on('said', ({ n }) => window.heard.push(n))
+  window.client.on('said', ({ n }) => window.received.push(n))
   window.client.subscribe(({ status }) => {
     if (status !== 'waiting') return
     const n = 101 + window.sent.length
@@ -70,7 +70,7 @@ async function untilStatus (page: Page, wanted: string): Promise<void> {
 }
 
 void t.test(
-  'a page that is shown, or that comes online, does not wait for the next attempt',
+  'reconnects immediately when the page becomes visible or comes online',
   { skip, timeout: 300_000 },
   async (t) => {
     const server = await startScripted(
@@ -113,24 +113,24 @@ void t.test(
 )
 
 void t.test(
-  'a page misses nothing and loses no queued message in a minute offline and a night of sleep',
+  'loses no message in either direction during a minute offline and a night of sleep',
   { skip, timeout: 300_000 },
   async (t) => {
     const server = await startRooms(t, { checkOrigin: false })
     const proxy = await startProxy(t, server.port)
     const { page, problems } = await open(t, `ws://127.0.0.1:${proxy.port}/rooms/many`)
     await page.clock.install()
-    // The waits are those of a real page.
+    // Use the default backoff.
     await page.evaluate(
       'window.open({ firstWaitMs: undefined, maxWaitMs: undefined, ping: true }); window.converse()'
     )
-    const heard = async (last: number): Promise<void> => {
-      await page.waitForFunction(`window.heard.includes(${last}) && ` +
-        'window.sent.every((n) => window.heard.includes(n))')
+    const untilReceived = async (last: number): Promise<void> => {
+      await page.waitForFunction(`window.received.includes(${last}) && ` +
+        'window.sent.every((n) => window.received.includes(n))')
     }
     await untilStatus(page, 'open')
     await server.say('many', 1, 2)
-    await heard(2)
+    await untilReceived(2)
 
     proxy.blackHole()
     await page.context().setOffline(true)
@@ -139,15 +139,15 @@ void t.test(
     await untilStatus(page, 'waiting')
     t.equal(proxy.connections, 1, 'no connection without a network')
     await page.context().setOffline(false)
-    await heard(4)
+    await untilReceived(4)
 
     proxy.blackHole()
     await server.say('many', 5, 6)
     // As if the computer slept: timers that are due run once.
     await page.clock.fastForward(8 * 3_600_000)
-    await heard(6)
+    await untilReceived(6)
 
-    const [all, sent] = await page.evaluate<[number[], number[]]>('[window.heard, window.sent]')
+    const [all, sent] = await page.evaluate<[number[], number[]]>('[window.received, window.sent]')
     t.strictSame(all.filter((n) => n < 100), [1, 2, 3, 4, 5, 6])
     t.strictSame(all.filter((n) => n > 100), sent)
     t.ok(sent.length >= 2, `${sent.length} messages were queued`)

@@ -1,141 +1,160 @@
-// Dead connections are found by pings that need nothing from the route, and by `wake`.
-import t, { type Test } from 'tap'
-import { WebSocket } from 'ws'
+// Detecting dead connections, without ending healthy ones.
+import t from 'tap'
 import { typed, type BinaryCodec } from '../../src/index.ts'
-import { startProxy } from '../helpers/proxy.ts'
 import { connect as connectRaw } from '../helpers/client.ts'
 import { startRoute, startServer } from '../helpers/server.ts'
-import { until as untilTrue } from '../helpers/until.ts'
-import { connect, defer, setGlobal, startScripted, until, type Message } from './helpers.ts'
+import { connect, until } from './helpers.ts'
+import { RECONNECT_MS, replace, simulate, type Simulation } from './simulation.ts'
 
-/** A server whose routes record each call of their callbacks. */
-async function startRoutes (t: Test) {
-  const calls: string[] = []
-  const names = ['handleIn', 'handleInvalid', 'guard', 'handleControl']
-  const all = Object.fromEntries(names.map((name) => [name, () => { calls.push(name) }])) as object
-  const codec: BinaryCodec = { opcode: 'binary', encode: () => new Uint8Array(), decode: () => {} }
-  const server = await startServer(t, (app) => {
-    app.get('/bare', { websocketHandler: {} })
-    app.get('/raw', { websocketHandler: all })
-    app.get('/schemas', { schema: { websocket: { receive: typed() } }, websocketHandler: all })
-    app.get('/binary', { websocketOptions: { codec }, websocketHandler: all })
-  })
-  return { ...server, calls }
+/** The time that the client allows for reading a pong after its timeout. */
+const GRACE_MS = 100
+/** A ping is one byte, whose assumed upload time rounds up to this. */
+const UPLOAD_MS = 1
+
+function reasonOf ({ client }: Simulation): string | undefined {
+  const state = client.getSnapshot()
+  return 'reason' in state ? state.reason : undefined
 }
 
-void t.test('a route answers the ping of a client by itself', async (t) => {
-  const { url, app, calls } = await startRoutes(t)
+void t.test('every kind of route answers a ping without calling the handler', async (t) => {
+  const fail = (): void => { t.fail('the handler was called') }
+  const handler: object = { handleIn: fail, handleInvalid: fail, guard: fail, handleControl: fail }
+  const codec: BinaryCodec = { opcode: 'binary', encode: () => new Uint8Array(), decode: () => {} }
+  const { app, url } = await startServer(t, (app) => {
+    app.get('/bare', { websocketHandler: {} })
+    app.get('/raw', { websocketHandler: handler })
+    app.get('/schemas', { schema: { websocket: { receive: typed() } }, websocketHandler: handler })
+    app.get('/binary', { websocketOptions: { codec }, websocketHandler: handler })
+  })
   for (const path of ['/bare', '/raw', '/schemas', '/binary']) {
     const client = await connectRaw(t, url(path))
     for (let n = 0; n < 3; n++) client.send('\x80')
     for (let n = 0; n < 3; n++) t.equal(await client.next(), '\x80', path)
   }
-  t.strictSame(calls, [])
   t.equal(app.websock.stats().routes['/raw']?.messagesReceived, 0)
 })
 
-void t.test('pings keep a connection open, but not an idle one', async (t) => {
-  const { url } = await startServer(t, (app) => {
-    app.get('/', { websocketHandler: {} })
-    app.get('/idle', { websocketOptions: { idleTimeoutMs: 300 }, websocketHandler: {} })
-  }, { websock: { heartbeatIntervalMs: 100, heartbeatTimeoutMs: 5000 } })
-  const ping = { intervalMs: 20, timeoutMs: 5000 }
-  const heard: unknown[] = []
-  const options = { ping, onMessage: (message: unknown) => heard.push(message), onError: t.error }
-  const client = connect(t, url('/'), options)
-  await until(client, 'open')
-  t.match(await until(connect(t, url('/idle'), options), 'waiting'), { code: 1000, reason: 'idle' })
-  t.equal(client.getSnapshot().status, 'open')
-  t.strictSame(heard, [], 'an answer is no message')
+void t.test('pings do not prevent the idle timeout of the server', async (t) => {
+  const { url } = await startRoute(t, {}, { idleTimeoutMs: 200 })
+  const client = connect(t, url('/'), { ping: { intervalMs: 20 } })
+  t.match(await until(client, 'waiting'), { code: 1000, reason: 'idle' })
 })
 
-void t.test('a server that reads no more is not taken for dead', async (t) => {
-  const { url } = await startRoute(t, {
-    handleIn (_message, _state, ws) {
-      ws.pause()
-      ws.postAfter('resume', 3000)
-    },
-    handleInfo (_info, _state, ws) {
-      ws.resume()
-      return ws.push('{"event":"resumed"}')
-    }
-  }, { heartbeatIntervalMs: 1000 })
-  const client = connect(t, url('/'), { ping: { intervalMs: 50, timeoutMs: 1500 } })
-  const resumed = defer<Message>('message')
-  client.on('resumed', resumed.resolve)
-  await until(client, 'open')
-  // The server has seen a ping before it stops to read.
-  client.wake()
-  await client.request({ event: 'ask' }, { timeoutMs: 500 }).catch(() => {})
-  await resumed.promise
-  t.equal(client.getSnapshot().status, 'open')
+void t.test('does not deliver a pong as a message', async (t) => {
+  const received: unknown[] = []
+  const record = (value: unknown): void => { received.push(value) }
+  const sim = await simulate(t, { ping: true, onMessage: record, onError: record })
+  sim.socket.pong()
+  await sim.settle()
+  t.strictSame(received, [])
 })
 
-void t.test('ping: true finds each dead connection of a busy client in seconds', async (t) => {
-  const { setTimeout } = globalThis
-  t.teardown(() => { globalThis.setTimeout = setTimeout })
-  const waits: number[] = []
-  // Twenty times as fast.
-  globalThis.setTimeout = ((call: (...args: unknown[]) => void, ms = 0, ...args: unknown[]) => {
-    const isOfPings = ms === 10_000 || ms === 5000
-    if (isOfPings) waits.push(ms)
-    return setTimeout(call, isOfPings ? ms / 20 : ms, ...args)
-  }) as typeof setTimeout
-  const { url } = await startRoute(t, {
-    init (_request, ws) { ws.postInterval('tick', 20) },
-    handleInfo: (_info, _state, ws) => ws.push('{}')
-  })
-  const proxy = await startProxy(t, Number(new URL(url('/')).port))
-  const client = connect(t, `ws://127.0.0.1:${proxy.port}/`, { ping: true, connectTimeoutMs: 9000 })
-  for (let tunnel = 0; tunnel < 3; tunnel++) {
-    await until(client, 'open')
-    // The first ping was answered.
-    await untilTrue(() => waits.length > 2)
-    proxy.blackHole()
-    waits.length = 0
-    t.match(await until(client, 'waiting'), { code: 1006, reason: 'no answer' })
-    t.ok(waits.splice(0).reduce((sum, ms) => sum + ms, 0) <= 15_000)
+void t.test('pings after 10 s of silence, and reconnects 5 s later without a pong', async (t) => {
+  const sim = await simulate(t, { ping: true })
+  await sim.clock.advance(10_000)
+  t.equal(sim.socket.pings, 1)
+  await sim.clock.advance(5000)
+  t.equal(sim.status, 'open')
+  await sim.clock.advance(GRACE_MS)
+  t.equal(reasonOf(sim), 'no answer')
+})
+
+void t.test('sends its own ping message after 30 s, and waits 10 s', async (t) => {
+  const sim = await simulate(t, { ping: { message: () => ({ event: 'ping' }) } })
+  await sim.clock.advance(40_000)
+  t.strictSame([sim.status, sim.socket.sent], ['open', [{ event: 'ping' }]])
+  await sim.clock.advance(GRACE_MS)
+  t.equal(reasonOf(sim), 'no answer')
+})
+
+void t.test('does not ping while messages arrive', async (t) => {
+  const sim = await simulate(t, { ping: true })
+  for (let seconds = 0; seconds < 60; seconds += 2) {
+    sim.socket.push({})
+    await sim.clock.advance(2000)
   }
+  t.equal(sim.socket.pings, 0)
 })
 
-void t.test('a ping waits for the newest message, and for 16 MB before it', async (t) => {
-  const { setTimeout } = globalThis
-  const waits: number[] = []
-  setGlobal(t, 'setTimeout', (call: () => void, ms = 0) => {
-    waits.push(ms)
-    return setTimeout(call, ms)
-  })
-  /** Takes large messages at once, as Chrome does. */
-  class Quick extends WebSocket {
-    override send (data: string): void { if (data.length < 1000) super.send(data) }
-  }
-  const { url } = await startRoute(t, {})
-  const ping = { intervalMs: 20, timeoutMs: 5000 }
-  const client = connect(t, url('/'), { ping, WebSocket: Quick as never })
-  await until(client, 'open')
-  const text = 'x'.repeat(30_000_000)
-  for (let n = 0; n < 3; n++) client.send({ event: 'say', text } as never)
-  await untilTrue(() => waits.some((ms) => ms > 60_000))
-  // 10 s for each MB.
-  const longest = Math.max(...waits)
-  t.ok(longest > 300_000 && longest < 480_000, `${longest} ms`)
+void t.test('accepts a pong that is read just after the timeout', async (t) => {
+  const sim = await simulate(t, { ping: true })
+  await sim.clock.advance(15_000 + GRACE_MS / 2)
+  sim.socket.pong()
+  await sim.clock.advance(1000)
+  t.strictSame([sim.status, sim.sockets.length], ['open', 1])
 })
 
-void t.test('wake connects at once, and a hundred calls open one socket', async (t) => {
-  const server = await startScripted(t, ({ socket, index }) => {
-    if (index === 0) socket.close(1011)
-  })
-  const client = connect(t, server.url, { firstWaitMs: 1e6, maxWaitMs: 1e6 })
-  const { wake } = client
-  const wakeOften = (): void => { for (let n = 0; n < 100; n++) wake() }
-  wakeOften()
-  await until(client, 'waiting')
-  wakeOften()
-  await until(client, 'open')
-  wakeOften()
-  await client.request({ event: 'ask' })
-  t.equal(server.upgrades, 2)
-  client.close()
-  wakeOften()
-  t.equal(client.getSnapshot().status, 'closed')
+void t.test('pings again when the timer of the timeout was late', async (t) => {
+  const sim = await simulate(t, { ping: true })
+  await sim.clock.advance(10_000)
+  sim.clock.skip(8000)
+  await sim.clock.advance(1000)
+  t.strictSame([sim.status, sim.socket.pings], ['open', 2])
 })
+
+void t.test('doubles the timeout after a missing pong, for a slow download', async (t) => {
+  const sim = await simulate(t, { ping: true })
+  await sim.clock.advance(15_000 + GRACE_MS + RECONNECT_MS)
+  await sim.clock.advance(20_000)
+  t.strictSame([sim.status, sim.sockets.length], ['open', 2])
+  await sim.clock.advance(GRACE_MS + UPLOAD_MS)
+  t.equal(reasonOf(sim), 'no answer')
+})
+
+void t.test('restores the timeout with the next pong, also on a busy connection', async (t) => {
+  const sim = await simulate(t, { ping: true })
+  await sim.clock.advance(15_000 + GRACE_MS + RECONNECT_MS)
+  await sim.clock.advance(9000)
+  sim.socket.push({})
+  await sim.clock.advance(1000)
+  t.equal(sim.socket.pings, 1, 'the message has not postponed the ping')
+
+  sim.socket.pong()
+  await sim.clock.advance(15_000 + GRACE_MS)
+  t.equal(reasonOf(sim), 'no answer')
+})
+
+void t.test('allows 10 s per MB for the last message and up to 16 MB before it', async (t) => {
+  const sim = await simulate(t, { ping: true })
+  const text = 'x'.repeat(2_000_000)
+  for (let count = 0; count < 12; count++) sim.client.send(text)
+  await sim.clock.advance(160_000 + 20_000 + 5000)
+  t.equal(sim.status, 'open')
+  await sim.clock.advance(GRACE_MS + UPLOAD_MS)
+  t.equal(reasonOf(sim), 'no answer')
+})
+
+void t.test('wake pings an open connection, once for many calls', async (t) => {
+  const sim = await simulate(t, { ping: true })
+  for (let calls = 0; calls < 100; calls++) sim.client.wake()
+  t.equal(sim.socket.pings, 1)
+})
+
+for (const ping of [true, false]) {
+  void t.test(`replaces the connection after the computer slept, with ping: ${ping}`, async (t) => {
+    const sim = await simulate(t, { ping })
+    sim.clock.sleep(160_000)
+    sim.client.wake()
+    t.equal(reasonOf(sim), 'asleep')
+  })
+}
+
+// Safari delays the timers of a hidden page by minutes, although both clocks keep running.
+const THROTTLED_PAGES = [
+  { title: 'keeps the connection when it can ping', ping: true, status: 'open' },
+  { title: 'keeps the connection when messages arrive', receives: true, status: 'open' },
+  { title: 'keeps the connection of a hidden page', hidden: true, status: 'open' },
+  { title: 'reconnects when nothing explains the delay', status: 'waiting' }
+]
+
+for (const { title, ping = false, receives, hidden = false, status } of THROTTLED_PAGES) {
+  void t.test(`with timers that are minutes late, ${title}`, async (t) => {
+    replace(t, globalThis, 'document', { hidden })
+    const sim = await simulate(t, { ping })
+    sim.clock.skip(80_000)
+    if (receives) sim.socket.push({})
+    sim.clock.skip(80_000)
+    await sim.settle()
+    t.equal(sim.status, status)
+  })
+}

@@ -1,35 +1,43 @@
-import t from 'tap'
+import t, { type Test } from 'tap'
 import { topic, typed } from '../../src/index.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { startServer } from '../helpers/server.ts'
-import { connect, defer, startScripted, until, type Message } from './helpers.ts'
+import { connect, defer, until, type Message } from './helpers.ts'
+import { simulate } from './simulation.ts'
 
-void t.test('the url function gets the newest position of each kept topic', async (t) => {
-  const first = [
-    { position: 'lobby_.1' }, { at: 'lobby_.x' }, { position: 'hall-9.17' },
-    { position: 'lobby_.2' }, {}, null, 'lobby_.3', { position: { x: 1 } }, { position: 'e4' },
-    { position: ['lobby_', 3] }, { position: 1.5 }, { position: 'lobby_.3~lobby_.4' },
-    { position: `lobby_.${'1'.repeat(58)}` },
-    // Ids that begin with a number rise, so the last one is of an older message.
-    { position: 'room_1.9-z' }, { position: 'room_1.20-a' }, { position: 'room_1.10-b' }
-  ]
-  const many = Array.from({ length: 150 }, (_, n) => ({ position: `${100_000 + n}.${n}` }))
-  const server = await startScripted(t, ({ socket, index }) => {
-    for (const message of [first, many][index] ?? []) socket.send(JSON.stringify(message))
-    if (index < 2) socket.close(1012)
-  })
-  const positions: unknown[] = []
-  const client = connect(t, ({ position }) => { positions.push(position); return server.url })
-  await until(client, 'waiting')
-  await until(client, 'open')
-  await until(client, 'waiting')
-  await until(client, 'open')
-  t.strictSame(positions, [
-    '', 'hall-9.17~lobby_.2~room_1.20-a', many.slice(50).map(({ position }) => position).join('~')
-  ])
+/** Returns the `position` that the `url` function gets after these messages. */
+async function positionAfter (t: Test, messages: readonly unknown[]): Promise<unknown> {
+  const sim = await simulate(t)
+  for (const message of messages) sim.socket.push(message)
+  await sim.reconnect()
+  return sim.positions.at(-1)
+}
+
+void t.test('passes the latest position of each kept topic to the url function', async (t) => {
+  const messages = ['lobby_.1', 'hall-9.17', 'lobby_.2'].map((position) => ({ position }))
+  t.equal(await positionAfter(t, messages), 'hall-9.17~lobby_.2')
 })
 
-void t.test('a client that is cut again and again misses nothing of its topics', async (t) => {
+void t.test('ignores values that are not positions', async (t) => {
+  const values = [
+    { x: 1 }, 'e4', ['lobby_', 3], 1.5, 'lobby_.3~lobby_.4', `lobby_.${'1'.repeat(58)}`
+  ]
+  const messages = [{}, null, 'lobby_.3', { at: 'lobby_.x' }]
+  t.equal(await positionAfter(t, [...messages, ...values.map((position) => ({ position }))]), '')
+})
+
+void t.test('does not go back when an older message is sent again', async (t) => {
+  const messages = ['room_1.9-z', 'room_1.20-a', 'room_1.10-b'].map((position) => ({ position }))
+  t.equal(await positionAfter(t, messages), 'room_1.20-a')
+})
+
+void t.test('keeps the positions of the 100 most recently active topics', async (t) => {
+  const positions = Array.from({ length: 150 }, (_, n) => `${100_000 + n}.${n}`)
+  const messages = positions.map((position) => ({ position }))
+  t.equal(await positionAfter(t, messages), positions.slice(50).join('~'))
+})
+
+void t.test('receives each message of two topics once across repeated disconnects', async (t) => {
   const topics = ['lobby', 'hall'].map((name) =>
     topic<{ Message: Message }>(name, { keep: { messages: 1000, ms: 60_000 } }))
   const { app, port } = await startServer(t, (app) => {
@@ -43,14 +51,14 @@ void t.test('a client that is cut again and again misses nothing of its topics',
     })
   })
   const proxy = await startProxy(t, port)
-  const heard: Record<string, unknown[]> = { lobby: [], hall: [] }
+  const received: Record<string, unknown[]> = { lobby: [], hall: [] }
   const client = connect(t, ({ position = '' }) =>
     `ws://127.0.0.1:${proxy.port}/?since=${position}`, { ping: true })
   const last = defer<void>('last message')
   for (const name of ['lobby', 'hall']) {
     client.on(name, ({ n }) => {
-      heard[name]?.push(n)
-      if (heard['lobby']?.length === 200 && heard['hall']?.length === 200) last.resolve()
+      received[name]?.push(n)
+      if (received['lobby']?.length === 200 && received['hall']?.length === 200) last.resolve()
     })
   }
   for (let n = 0; n < 200; n++) {
@@ -63,5 +71,5 @@ void t.test('a client that is cut again and again misses nothing of its topics',
   }
   await last.promise
   const all = Array.from({ length: 200 }, (_, n) => n)
-  t.strictSame(heard, { lobby: all, hall: all })
+  t.strictSame(received, { lobby: all, hall: all })
 })

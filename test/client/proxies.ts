@@ -13,7 +13,7 @@ export async function idleProxy (
       socket.on('error', () => {}).on('close', () => { client.destroy(); upstream.destroy() })
     }
     client.setTimeout(idleMs, () => {
-      // After a pause of this process the bytes that came meanwhile are read first.
+      // If this process was blocked, first read the bytes that have arrived in the meantime.
       const before = client.bytesRead
       setImmediate(() => { if (client.bytesRead === before) client.resetAndDestroy() })
     })

@@ -1,176 +1,8 @@
+// Listeners, `for await` loops, and errors in callbacks of the application.
 import t, { type Test } from 'tap'
-import { decode, encode } from '@msgpack/msgpack'
-import type { WebSocket } from 'ws'
-import { typed, type MixedCodec, type TextCodec } from '../../src/index.ts'
-import { addUntyped, startServer } from '../helpers/server.ts'
-import { connect, defer, startScripted, until, type Message } from './helpers.ts'
+import { simulate, Simulation, type Fields } from './simulation.ts'
 
-const say = (socket: WebSocket, message: unknown): void => socket.send(JSON.stringify(message))
-
-void t.test('a listener gets the messages with its value, until it is removed', async (t) => {
-  const server = await startScripted(t, ({ socket }) => socket.on('message', () => {
-    for (let n = 0; n < 3; n++) say(socket, { event: n === 1 ? 'other' : 'said', n })
-  }))
-  const all = defer<void>('message')
-  const heard: Message[] = []
-  const never: Message[] = []
-  const client = connect(t, server.url, { onMessage: ({ n }) => { if (n === 5) all.resolve() } })
-  client.on('said', (message) => { heard.push(message) })
-  const end = client.on('said', (message) => { never.push(message) })
-  await until(client, 'open')
-  t.equal(client.send({ event: 'x' }), 'sent')
-  end()
-  for (const socket of server.sockets) {
-    socket.once('message', () => say(socket, { event: 'last', n: 5 }))
-  }
-  await all.promise
-  t.strictSame(heard.map(({ n }) => n), [0, 2])
-  t.strictSame(never, [])
-})
-
-void t.test('a callback that throws or rejects is reported, others are called', async (t) => {
-  const server = await startScripted(t, ({ socket }) => say(socket, { event: 'said', n: 1 }))
-  const errors: unknown[] = []
-  const heard = defer<Message>('message')
-  const fail = (words: string) => (): never => { throw new Error(words) }
-  const client = connect(t, server.url, {
-    onError: (error) => {
-      errors.push((error as Error).message)
-      throw new Error('onError itself')
-    },
-    onMessage: fail('onMessage'),
-    onOpen: fail('onOpen')
-  })
-  const uncaught = catchUncaught(t)
-  client.subscribe(fail('subscriber'))
-  client.on('said', fail('listener'))
-  client.on('said', async () => {
-    await Promise.resolve()
-    throw new Error('async listener')
-  })
-  client.on('said', heard.resolve)
-  t.match(await heard.promise, { n: 1 })
-  t.match(await client.request({ event: 'ask' }), { event: 'answer' })
-  client.close()
-  // Node reports unhandled rejections at the end of a turn.
-  await new Promise(setImmediate)
-  const wanted = ['async listener', 'listener', 'onMessage', 'onOpen', 'subscriber']
-  t.strictSame([...new Set(errors)].sort(), wanted)
-  t.strictSame(uncaught, errors.map(() => 'onError itself'))
-})
-
-void t.test('a frame with an odd object in a field of the client is no message', async (t) => {
-  const server = await startScripted(t, ({ socket }) => {
-    for (const field of ['ref', 'position']) say(socket, { [field]: { toString: 1 } })
-  })
-  const errors: unknown[] = []
-  const client = connect(t, server.url, { onError: (error) => errors.push(error) })
-  await client.request({ event: 'ask' })
-  t.match(errors, [{ code: 'undecodable' }, { code: 'undecodable' }])
-})
-
-void t.test('each connection may have another codec, and a frame several messages', async (t) => {
-  const lines: TextCodec = {
-    opcode: 'text',
-    decode: JSON.parse,
-    decodeAll: (text) => text.trim().split('\n').map((line): unknown => JSON.parse(line)),
-    encode: (message) => [message].flat().map((one) => `${JSON.stringify(one)}\n`).join('')
-  }
-  const packed: MixedCodec = {
-    decode: (data) => typeof data === 'string' ? { event: data } : decode(data),
-    encode: (one) => typeof one === 'string' ? one : encode(one).slice().buffer as never
-  }
-  const answers = { packed: ['text', { event: 'more' }], lines: [[{ event: 1 }, { event: 2 }]] }
-  const server = await startServer(t, (app) => addUntyped(app, Object.fromEntries(
-    Object.entries({ packed, lines }).map(([name, codec]) => [`/${name}`, {
-      websocketOptions: { codec: { [name]: codec }, checkOrigin: false },
-      schema: { websocket: { receive: typed<Message>(), send: typed<unknown>() } },
-      websocketHandler: {
-        handleIn: ({ ref, event }, _state, ws) => event === 'end'
-          ? ws.stop('restart')
-          : ws.push([{ ref, event: name }, ...answers[name as 'lines']])
-      }
-    }])
-  )))
-  const errors: unknown[] = []
-  const heard: unknown[] = []
-  const paths = ['/packed']
-  const client = connect(t, () => server.url(paths.pop() ?? '/lines'), {
-    codec: { lines, packed },
-    onError: (error) => errors.push(error),
-    onMessage: ({ event }) => heard.push(event)
-  })
-  t.match(await client.request({ event: 'x' }), { event: 'packed' }, 'sent before it is open')
-  client.send({ event: 'end' })
-  await until(client, 'waiting')
-  for (let n = 0; n < 2; n++) t.match(await client.request({ event: 'x' }), { event: 'lines' })
-  t.strictSame(heard.slice(0, 7), ['packed', 'text', 'more', 'lines', 1, 2, 'lines'])
-  t.strictSame(errors, [])
-})
-
-void t.test('a message that cannot be encoded throws, and is not sent', async (t) => {
-  const server = await startScripted(t)
-  const client = connect(t, server.url)
-  const circle: Record<string, unknown> = { event: 'x' }
-  circle['self'] = circle
-  const bytes = new Uint8Array(2)
-  const notJson = [
-    circle, undefined, bytes, bytes.buffer, Buffer.from('x'), new Blob(['x']), new Map([[1, 2]]),
-    Promise.resolve({ event: 'x' })
-  ]
-  for (const status of ['connecting', 'open'] as const) {
-    await until(client, status)
-    for (const message of notJson) t.throws(() => client.send(message as never), TypeError)
-    await t.rejects(client.request(circle as never), TypeError)
-  }
-  await client.request({ event: 'ask' })
-  t.equal(server.received.length, 1)
-})
-
-void t.test('an iteration gets each message, and ends with the client', async (t) => {
-  const server = await startScripted(t, ({ socket, index }) => {
-    for (let n = 0; n < 50; n++) say(socket, { event: 'n', n: index * 50 + n })
-    if (index === 0) socket.close(1011)
-  })
-  // As in a `ref` of Vue.
-  const client = new Proxy(connect(t, server.url), {})
-  const got: unknown[] = []
-  const other: unknown[] = []
-  const both = (async () => {
-    for await (const { n } of client) {
-      if (other.push(n) === 3) break
-    }
-  })()
-  for await (const { n } of client) {
-    await new Promise(setImmediate)
-    if (got.push(n) === 100) client.close()
-  }
-  await both
-  t.strictSame(got, Array.from({ length: 100 }, (_, n) => n))
-  t.strictSame(other, [0, 1, 2])
-  t.match(await client[Symbol.asyncIterator]().next(), { done: true }, 'the client is closed')
-})
-
-void t.test('an iteration that is too slow gets an error after its last message', async (t) => {
-  for (const [iteration, fits] of [[{ maxMessages: 5 }, 5], [{ maxBytes: 100 }, 3]] as const) {
-    const server = await startScripted(t, ({ socket }) => {
-      for (let n = 0; n < 9; n++) say(socket, { event: 'n', text: 'é'.repeat(2) })
-    })
-    const last = defer<void>('message')
-    let count = 0
-    const client = connect(t, server.url, {
-      iteration, onMessage: () => { if (++count === 9) last.resolve() }
-    })
-    let got = 0
-    await t.rejects((async () => {
-      for await (const { event } of client) {
-        if (event === 'n') got++
-        await last.promise
-      }
-    })(), { name: 'ClientError', code: 'overflow' })
-    t.ok(got === fits || got === fits + 1, `${got} messages, of which the reader may have held one`)
-  }
-})
+const numbers = (count: number): number[] => [...Array(count).keys()]
 
 /** Collects the messages of uncaught errors until the test ends. */
 function catchUncaught (t: Test): string[] {
@@ -180,13 +12,127 @@ function catchUncaught (t: Test): string[] {
   return messages
 }
 
-void t.test('without `protocols` the WebSocket class gets no list, not an empty one', async (t) => {
-  const given = await new Promise((resolve) => {
-    class Own {
-      constructor (_url: unknown, protocols: unknown) { resolve([protocols]) }
-      close (): void {}
-    }
-    connect(t, 'ws://localhost', { WebSocket: Own as never })
+/** Runs a `for await` loop in the background, and records the `n` of its messages and its end. */
+function iterate (messages: AsyncIterable<Fields>) {
+  const received: unknown[] = []
+  const finished = (async () => {
+    for await (const { n } of messages) received.push(n)
+  })()
+  return { received, finished }
+}
+
+void t.test('calls a listener with the messages of its event, until it is removed', async (t) => {
+  const { client, socket } = await simulate(t)
+  const received: unknown[] = []
+  const off = client.on('said', ({ n }) => received.push(n))
+  socket.push({ event: 'said', n: 1 })
+  socket.push({ event: 'other', n: 2 })
+  off()
+  socket.push({ event: 'said', n: 3 })
+  t.strictSame(received, [1])
+})
+
+void t.test('treats a listener that is added twice as two listeners', async (t) => {
+  const { client, socket } = await simulate(t)
+  let calls = 0
+  const listener = (): void => { calls++ }
+  const off = client.on('said', listener)
+  client.on('said', listener)
+  socket.push({ event: 'said' })
+  off()
+  socket.push({ event: 'said' })
+  t.equal(calls, 3)
+})
+
+void t.test('passes the errors of callbacks to onError, and calls the others', async (t) => {
+  const errors: string[] = []
+  const fail = (message: string) => (): never => { throw new Error(message) }
+  const sim = await simulate(t, {
+    onError: (error) => errors.push((error as Error).message),
+    onOpen: fail('onOpen'),
+    onMessage: fail('onMessage')
   })
-  t.strictSame(given, [undefined])
+  const received: unknown[] = []
+  sim.client.subscribe(fail('subscriber'))()
+  sim.client.on('said', fail('listener'))
+  sim.client.on('said', () => Promise.reject(new Error('async listener')))
+  sim.client.on('said', ({ n }) => received.push(n))
+  sim.socket.push({ event: 'said', n: 1 })
+  await sim.settle()
+
+  t.strictSame(errors, ['onOpen', 'subscriber', 'onMessage', 'listener', 'async listener'])
+  t.strictSame(received, [1])
+})
+
+void t.test('turns an error of onError into an unhandled rejection', async (t) => {
+  const uncaught = catchUncaught(t)
+  const sim = new Simulation(t, {
+    onOpen () { throw new Error('onOpen') },
+    onError () { throw new Error('onError') }
+  })
+  await sim.settle()
+  t.strictSame(uncaught, ['onError'])
+})
+
+void t.test('reports a ref or position that is not convertible to a string', async (t) => {
+  const errors: unknown[] = []
+  const sim = await simulate(t, { onError: (error) => errors.push(error) })
+  sim.socket.push({ ref: { toString: 1 } })
+  sim.socket.push({ position: { toString: 1 } })
+  await sim.settle()
+  t.match(errors, [{ code: 'undecodable' }, { code: 'undecodable' }])
+})
+
+void t.test('a loop gets all messages across reconnects, and ends with the client', async (t) => {
+  const sim = await simulate(t)
+  // Vue wraps the client in a proxy.
+  const { received, finished } = iterate(new Proxy(sim.client, {}))
+  sim.socket.push({ n: 0 })
+  await sim.reconnect()
+  sim.socket.push({ n: 1 })
+  sim.socket.push({ n: 2 })
+  sim.client.close()
+  await finished
+  t.strictSame(received, [0, 1, 2])
+})
+
+void t.test('breaking out of one loop does not affect another', async (t) => {
+  const { client, socket } = await simulate(t)
+  const { received, finished } = iterate(client)
+  const iterator = client[Symbol.asyncIterator]()
+  const first = iterator.next()
+  socket.push({ n: 0 })
+  await first
+  await iterator.return?.()
+  socket.push({ n: 1 })
+  client.close()
+  await finished
+  t.strictSame(received, [0, 1])
+})
+
+void t.test('a loop over a closed client ends immediately', async (t) => {
+  const { client } = await simulate(t)
+  client.close()
+  t.equal((await client[Symbol.asyncIterator]().next()).done, true)
+})
+
+// Each message has 7 bytes.
+for (const iteration of [{ maxMessages: 5 }, { maxBytes: 35 }]) {
+  void t.test(`a loop throws after its buffer of ${JSON.stringify(iteration)}`, async (t) => {
+    const { client, socket } = await simulate(t, { iteration })
+    const { received, finished } = iterate(client)
+    for (const n of numbers(9)) socket.push({ n })
+    await t.rejects(finished, { name: 'ClientError', code: 'overflow', message: /iteration\.max/ })
+    t.strictSame(received, numbers(5))
+  })
+}
+
+void t.test('a loop that keeps up gets messages above iteration.maxBytes', async (t) => {
+  const sim = await simulate(t, { iteration: { maxBytes: 1 } })
+  const { received } = iterate(sim.client)
+  for (const n of numbers(3)) {
+    sim.socket.push({ n })
+    await sim.settle()
+  }
+  t.strictSame(received, numbers(3))
 })

@@ -1,24 +1,20 @@
 import t from 'tap'
-import { readPage } from '../docs/pages.ts'
 
 const { BUNDLES, measure } = require('../../scripts/size.js') as {
   readonly BUNDLES: Readonly<Record<string, string>>
   readonly measure: (contents: string) => number
 }
 
-// The budget of the client: 7 kB, minified and gzipped.
-const MOST_BYTES = 7000
+/** An alarm for accidental growth, such as an import of server code. */
+const MAX_GZIPPED_BYTES = 7000
 
-void t.test('the whole client has 7 kB at most', async (t) => {
-  for (const [name, contents] of Object.entries(BUNDLES)) {
-    const bytes = measure(contents)
-    t.ok(bytes > 1000 && bytes <= MOST_BYTES, `${name}: ${bytes} bytes`)
-  }
+const wholeBytes = measure(BUNDLES['whole client'] as string)
+
+void t.test('the whole client, including join, is at most 7 kB minified and gzipped', async (t) => {
+  t.ok(wholeBytes > 1000 && wholeBytes <= MAX_GZIPPED_BYTES, `${wholeBytes} bytes`)
 })
 
-void t.test('docs/guides/client.md has the size of the whole client', async (t) => {
-  const [, figure = ''] = /has ([\d ]+) bytes/.exec(readPage('docs/guides/client.md')) ?? []
-  const [whole = ''] = Object.values(BUNDLES)
-  const difference = Number(figure.replace(' ', '')) - measure(whole)
-  t.ok(Math.abs(difference) < 20, `${figure} bytes, ${difference} too many`)
+void t.test('a bundler leaves join out when it is not imported', async (t) => {
+  const bytes = measure(BUNDLES['connect and send'] as string)
+  t.ok(bytes < wholeBytes - 400, `${bytes} of ${wholeBytes} bytes`)
 })

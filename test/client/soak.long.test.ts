@@ -1,6 +1,6 @@
-// Clients whose connections are cut or fall silent at random, whose server stands still, and whose
-// computer sleeps and is offline. A server counts how often each message was handled. For a long
-// run: `CLIENT_SOAK_SECONDS=600 npx tap --timeout=700 test/client/soak.long.test.ts`.
+// Clients under random faults: reset and silent connections, a stalled server, sleep, no network.
+// The server counts how often it handles each message. For a longer run:
+// `CLIENT_SOAK_SECONDS=600 npx tap --timeout=700 test/client/soak.long.test.ts`.
 import { setTimeout as later } from 'node:timers/promises'
 import t from 'tap'
 import { WebSocket } from 'ws'
@@ -12,14 +12,14 @@ import { moveClock, setGlobal } from './helpers.ts'
 
 const SECONDS = Number(process.env['CLIENT_SOAK_SECONDS'] ?? 20)
 const CLIENTS = 5
-/** The average time between two cuts, for each client. */
-const CUT_EVERY_MS = 5000
+/** The average time between two faults, for each client. */
+const FAULT_EVERY_MS = 5000
 const FAULTS = ['cut', 'silence', 'stall', 'sleep', 'offline'] as const
 
 interface FromClient { event: 'ask' | 'tell', client: number, n: number, ref?: string }
 interface FromServer { event: 'answer' | 'told' | 'tick', n: number, ref?: string | undefined }
 
-const TITLE = 'resolved requests ran once, no message arrived twice, unsent messages were reported'
+const TITLE = 'delivers at most once and reports unsent messages under random faults'
 void t.test(TITLE, { timeout: (SECONDS + 60) * 1000 }, async (t) => {
   /** How often each message of each client was handled. */
   const ran = new Map<string, number>()
@@ -44,11 +44,11 @@ void t.test(TITLE, { timeout: (SECONDS + 60) * 1000 }, async (t) => {
   const until = performance.now() + SECONDS * 1000
 
   const runClient = async (id: number): Promise<void> => {
-    // One proxy for each client, so that clients are cut independently.
+    // One proxy for each client, so that their faults are independent.
     const proxy = await startProxy(t, port)
     const seen = new Set<number>()
     const answered = new Set<number>()
-    /** What the client has said of each message: `sent`, `dropped` … */
+    /** What the client has reported for each message: `sent`, `dropped` … */
     const fates = new Map<number, string>()
     const policy = (['drop-oldest', 'drop-newest', 'refuse'] as const)[id % 3] ?? 'refuse'
     const url = `ws://127.0.0.1:${proxy.port}/`
@@ -71,10 +71,10 @@ void t.test(TITLE, { timeout: (SECONDS + 60) * 1000 }, async (t) => {
       cut: async () => proxy.cut(),
       silence: async () => proxy.blackHole(),
       async stall () {
-        const goOn = proxy.pause()
+        const resume = proxy.pause()
         // About as long as the client waits for the answer to a ping.
         await later(1500 * Math.random())
-        goOn()
+        resume()
       },
       async sleep () {
         for (const since = performance.now(); performance.now() < since + 300;);
@@ -93,7 +93,7 @@ void t.test(TITLE, { timeout: (SECONDS + 60) * 1000 }, async (t) => {
     }
     const cutting = (async () => {
       while (performance.now() < until) {
-        const waitMs = -Math.log(1 - Math.random()) * CUT_EVERY_MS
+        const waitMs = -Math.log(1 - Math.random()) * FAULT_EVERY_MS
         await later(Math.min(waitMs, Math.max(0, until - performance.now())))
         const fault = FAULTS[Math.floor(Math.random() * FAULTS.length)] ?? 'cut'
         count(fault)
@@ -137,7 +137,7 @@ void t.test(TITLE, { timeout: (SECONDS + 60) * 1000 }, async (t) => {
   t.strictSame([...ran].filter(([, times]) => times !== 1), [], 'each message was handled once')
   const { resolved = 0, rejected = 0, queued = 0, open = 0 } = totals
   const faults = FAULTS.reduce((sum, fault) => sum + (totals[fault] ?? 0), 0)
-  t.ok(faults >= (SECONDS / CUT_EVERY_MS) * 1000, `${faults} faults`)
+  t.ok(faults >= (SECONDS / FAULT_EVERY_MS) * 1000, `${faults} faults`)
   t.ok(open > CLIENTS, 'the clients have reconnected')
   t.ok(resolved > rejected)
   t.ok(queued > 0)

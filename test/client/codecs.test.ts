@@ -1,0 +1,106 @@
+import { decode, encode } from '@msgpack/msgpack'
+import t, { type Test } from 'tap'
+import { typed, type MixedCodec, type TextCodec } from '../../src/index.ts'
+import { addUntyped, startServer, type UntypedRoute } from '../helpers/server.ts'
+import { until as untilTrue } from '../helpers/until.ts'
+import { connect, startScripted, until } from './helpers.ts'
+import { simulate, Simulation } from './simulation.ts'
+
+/** Newline-delimited JSON. An array is sent as several messages in one frame. */
+const lines: TextCodec = {
+  opcode: 'text',
+  decode: JSON.parse,
+  decodeAll: (text) => text.trim().split('\n').map((line): unknown => JSON.parse(line)),
+  encode: (message) => [message].flat().map((each) => `${JSON.stringify(each)}\n`).join('')
+}
+
+/** MessagePack as an ArrayBuffer. A string is sent as a text frame. */
+const packed: MixedCodec = {
+  decode: (data) => typeof data === 'string' ? { event: data } : decode(data),
+  encode: (each) => typeof each === 'string' ? each : encode(each).slice().buffer as never
+}
+
+/** Each route accepts one subprotocol, responds with its name, and then pushes `extra`. */
+function startRoutes (t: Test) {
+  const route = (name: string, codec: TextCodec | MixedCodec, extra: unknown): UntypedRoute => ({
+    websocketOptions: { codec: { [name]: codec }, checkOrigin: false },
+    schema: { websocket: { receive: typed(), send: typed() } },
+    websocketHandler: {
+      handleIn: ({ ref, event }, _state, ws) =>
+        event === 'restart' ? ws.stop('restart') : ws.push([{ ref, event: name }, extra])
+    }
+  })
+  return startServer(t, (app) => addUntyped(app, {
+    '/packed': route('packed', packed, 'text frame'),
+    '/lines': route('lines', lines, [{ event: 'first' }, { event: 'second' }])
+  }))
+}
+
+void t.test('uses the codec of the subprotocol that each connection negotiates', async (t) => {
+  const server = await startRoutes(t)
+  let path = '/packed'
+  const client = connect(t, () => server.url(path), { codec: { lines, packed }, onError: t.error })
+  t.equal((await client.request({ event: 'queued before the handshake' })).event, 'packed')
+
+  path = '/lines'
+  client.send({ event: 'restart' })
+  await until(client, 'waiting')
+  t.equal((await client.request({ event: 'queued while waiting' })).event, 'lines')
+})
+
+for (const [behaviour, path, expected] of [
+  ['decodes text and binary frames with a mixed codec', '/packed', ['packed', 'text frame']],
+  ['delivers each message of a frame with decodeAll', '/lines', ['lines', 'first', 'second']]
+] as const) {
+  void t.test(behaviour, async (t) => {
+    const server = await startRoutes(t)
+    const events: string[] = []
+    const client = connect(t, server.url(path), {
+      codec: { lines, packed }, onMessage: ({ event }) => events.push(event)
+    })
+    client.send({ event: 'hello' })
+    await untilTrue(() => events.length === expected.length)
+    t.strictSame(events, expected)
+  })
+}
+
+void t.test('throws for a message that JSON cannot represent, and sends nothing', async (t) => {
+  const sim = new Simulation(t)
+  const circular: Record<string, unknown> = {}
+  circular['self'] = circular
+  const bytes = new Uint8Array(2)
+  const invalid = [
+    circular, undefined, bytes, bytes.buffer, Buffer.from('x'), new Blob(['x']), new Map([[1, 2]]),
+    Promise.resolve({})
+  ]
+  for (const status of ['connecting', 'open']) {
+    t.equal(sim.status, status)
+    for (const message of invalid) t.throws(() => sim.client.send(message), TypeError)
+    await t.rejects(sim.client.request(circular), TypeError)
+    await sim.settle()
+  }
+  t.strictSame(sim.socket.sent, [])
+})
+
+void t.test('throws when the codec returns nothing', async (t) => {
+  const { client } = await simulate(t, { codec: { ...lines, encode: () => undefined as never } })
+  t.throws(() => client.send({}), /must return text or bytes/)
+})
+
+void t.test('reports a frame of the wrong type, with the cause', async (t) => {
+  const server = await startScripted(t, ({ socket }) => socket.send(Buffer.from('{}')))
+  const error = await new Promise((resolve) => connect(t, server.url, { onError: resolve }))
+  t.match(error, { code: 'undecodable', message: /set the codec option/ })
+  t.match((error as Error).cause, { message: /binary frame, but the codec expects text/ })
+})
+
+void t.test('passes undefined to the WebSocket class when there are no subprotocols', async (t) => {
+  const args = await new Promise((resolve) => {
+    class Recording {
+      constructor (...args: unknown[]) { resolve(args) }
+      close (): void {}
+    }
+    connect(t, 'ws://example.invalid', { WebSocket: Recording as never })
+  })
+  t.strictSame(args, ['ws://example.invalid', undefined])
+})
