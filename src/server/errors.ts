@@ -125,6 +125,10 @@ export const FST_WEBSOCK_ENGINE_DOWN = createError('FST_WEBSOCK_ENGINE_DOWN',
   'The engine `%s` %s: nothing reaches other nodes until it is up again', 503)
 export const FST_WEBSOCK_HISTORY_UNAVAILABLE = createError('FST_WEBSOCK_HISTORY_UNAVAILABLE',
   'The history of topic %s cannot be read while the broker is unavailable: join again later', 503)
+export const FST_WEBSOCK_UNCONFIRMED = createError('FST_WEBSOCK_UNCONFIRMED',
+  'The broker has not confirmed %s of topic %s: try again when it is available', 503)
+export const FST_WEBSOCK_NO_HISTORY = createError('FST_WEBSOCK_NO_HISTORY',
+  'The engine `%s` %s', 500)
 export const FST_WEBSOCK_ENGINE_IN_USE = createError('FST_WEBSOCK_ENGINE_IN_USE',
   'The engine `%s` is already used by another app: create one engine for each app', 500)
 

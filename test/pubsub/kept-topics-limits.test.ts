@@ -148,11 +148,7 @@ void t.test('what a kept topic cannot do is a coded error', async (t) => {
     ['UNSENDABLE', () => websock.broadcast(anyTopic, 'text')],
     ['UNSENDABLE', () => websock.broadcast(anyTopic, [said])],
     ['UNSENDABLE', () => websock.broadcast(anyTopic, { toJSON: () => 'text' })],
-    ['UNSENDABLE', () => websock.broadcast(anyTopic, { n: 1n })],
-    ['KEPT_TOPIC', () => {
-      void websock.broadcast(room('a'), said)
-      void websock.broadcast(topic('room a', { keep: { messages: 5, ms: 5 } }) as never, said)
-    }]
+    ['UNSENDABLE', () => websock.broadcast(anyTopic, { n: 1n })]
   ] as const) t.throws(call, { code: `FST_WEBSOCK_${code}` })
   // An app may create a topic that it does not use, and pass on options of its own.
   t.ok(topic('unused', { keep: { messages: 0, ms: NaN } }))

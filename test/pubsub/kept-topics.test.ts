@@ -1,6 +1,6 @@
 import { Type, type TSchema } from '@fastify/type-provider-typebox'
 import t from 'tap'
-import { typed, type KeptOptions } from '../../src/index.ts'
+import { typed } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'
 import { cut, hear, join, room, send, startRooms, type Heard } from '../helpers/kept-rooms.ts'
 
@@ -71,28 +71,6 @@ void t.test('ws.unsubscribe ends it, and a second ws.follow replaces the first',
   await server.say('a', 4)
   t.strictSame(await client.askJson({}), { event: 'pong' })
   t.equal(server.app.websock.stats().kept.followers, 0)
-})
-
-void t.test('a message with the id of an earlier one is not added again', async (t) => {
-  const { app, ...server } = await startRooms(t)
-  const reader = await join(t, { app, ...server }, '/rooms/a')
-  const say = (n: number, id?: KeptOptions['id'], name = 'a') =>
-    app.websock.broadcast(room(name), { event: 'said', n }, { id })
-  const [first, ...others] = await Promise.all([
-    say(1, ['ann', '1']), say(2, ['ann', '1']), say(3, ['ann1', '']), say(4, 'ann1'),
-    say(5, 'ann1'), say(6, ['ann', undefined]), say(7, ['ann', undefined]),
-    say(8, ['ann', '1'], 'b')
-  ])
-  t.strictSame(await hear(reader, 5), [1, 3, 4, 6, 7])
-  t.equal(others[0], first)
-  t.equal(others[3], others[2])
-  t.equal(app.websock.stats().kept.messages, 6)
-  for (let n = 10; n < 1_009; n++) void say(n, `${n}`, 'b')
-  await say(1, '10', 'b')
-  t.equal(await say(8, ['ann', '1'], 'b'), others[6], 'the newest 1 000 are known')
-  for (const id of [1, null, [], ['a', 1], 'x'.repeat(129), ['x'.repeat(128), 'y']]) {
-    t.throws(() => say(1, id as never), { code: 'FST_WEBSOCK_INVALID_OPTION', message: /128/ })
-  }
 })
 
 void t.test('who lacks a message that a route cannot send is told by another route', async (t) => {

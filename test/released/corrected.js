@@ -28,6 +28,14 @@ module.exports = {
     'a gap is reported when all earlier topics are subscribed again':
       '`ready()` is true before the node can know who is there'
   },
+  'test/pubsub/kept-topics.test.ts': {
+    'a message with the id of an earlier one is not added again':
+      'a number or null as an id threw, which closed the connection of a client that sent one'
+  },
+  'test/pubsub/kept-topics-limits.test.ts': {
+    'what a kept topic cannot do is a coded error':
+      'a second `keep` for one topic threw, which closed its connections until a restart'
+  },
   'test/testing/connect.test.ts': {
     'raw frames, pings both ways, long and fragmented messages':
       'a route without a `send` schema may send a text that is no JSON; it was refused',

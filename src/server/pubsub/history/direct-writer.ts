@@ -1,0 +1,92 @@
+import type { ThrottledLogger } from '../../throttled-logger.ts'
+import type { Bridge } from '../broker/bridge.ts'
+import { DedupCache } from './dedup-cache.ts'
+import type { Serialized } from './feed.ts'
+import type { Feeds } from './feeds.ts'
+import type { OnLost, OutgoingEntry, Writer } from './writer.ts'
+
+export interface SerializedEntry<Prepared> extends OutgoingEntry {
+  /** The message for the local followers, if there are any. Valid during the call only. */
+  readonly serialized: Serialized<Prepared> | undefined
+}
+
+interface DirectWriterOptions<Prepared> {
+  /** Undefined without an engine. */
+  readonly bridge: Bridge | undefined
+  readonly feeds: Feeds<Prepared>
+  readonly logger: ThrottledLogger
+  readonly onLost: OnLost
+}
+
+/**
+ * Stores each message with a single attempt: without an engine, over an engine without a log, and
+ * over a log without `appendOnce`, where a retry could store a duplicate. Ids are deduplicated
+ * within this process only.
+ */
+export class DirectWriter<Prepared> implements Writer<SerializedEntry<Prepared>> {
+  readonly pendingCount = 0
+  readonly #options: DirectWriterOptions<Prepared>
+  /** The outcome of the first attempt for each id. */
+  readonly #outcomes = new DedupCache<Promise<string | undefined>>()
+
+  constructor (options: DirectWriterOptions<Prepared>) {
+    this.#options = options
+  }
+
+  async stop (): Promise<void> { this.#outcomes.stop() }
+
+  broadcast (entry: SerializedEntry<Prepared>): Promise<string | undefined> {
+    return this.#findOutcome(entry) ?? this.#storeAndRemember(entry)
+  }
+
+  async append (entry: SerializedEntry<Prepared>): Promise<string | undefined> {
+    const earlier = this.#findOutcome(entry)
+    if (earlier === undefined) return this.#storeAndRemember(entry)
+    // If the earlier attempt was not confirmed, risk a duplicate. Otherwise every retry of the
+    // client would fail until the id expires.
+    return await earlier ?? this.#storeAndRemember({ ...entry, serialized: undefined })
+  }
+
+  #findOutcome ({ config, dedupKey }: OutgoingEntry): Promise<string | undefined> | undefined {
+    return dedupKey === undefined ? undefined : this.#outcomes.get(config, dedupKey)
+  }
+
+  #storeAndRemember (entry: SerializedEntry<Prepared>): Promise<string | undefined> {
+    const { bridge, logger, onLost } = this.#options
+    const { config, payload, dedupKey } = entry
+    if (bridge !== undefined && dedupKey !== undefined) {
+      const message =
+        'the engine keeps no ids: a message that another process repeats is added twice'
+      logger.logThrottled('warn', {}, message, Infinity)
+    }
+    if (bridge?.hasLog === true && !bridge.canAppend(payload.length)) {
+      if (bridge.stats().connected) onLost(1, 'too many wait for the broker')
+      // The log certainly lacks the message, so its id must not block a retry.
+      return Promise.resolve(undefined)
+    }
+    const outcome = this.#store(entry)
+    if (dedupKey !== undefined) this.#outcomes.set(config, dedupKey, outcome)
+    return outcome
+  }
+
+  #store ({ config, payload, serialized }: SerializedEntry<Prepared>): Promise<string | undefined> {
+    const { bridge, feeds } = this.#options
+    if (bridge === undefined) {
+      return Promise.resolve(feeds.appendLocally(config, payload, serialized))
+    }
+    if (bridge.hasLog) return this.#appendToLog(bridge, config, payload)
+    bridge.send(config.name, payload, false)
+    if (feeds.get(config.name) !== undefined) feeds.appendLocally(config, payload, serialized)
+    // Without a log there are no ids.
+    return Promise.resolve('')
+  }
+
+  async #appendToLog (
+    bridge: Bridge, config: OutgoingEntry['config'], payload: Uint8Array
+  ): Promise<string | undefined> {
+    const id = await bridge.append(config.name, payload, config)
+    if (id === undefined) return undefined
+    const hasArrived = await this.#options.feeds.confirmArrival(config.name, { id, isNew: true })
+    return hasArrived ? id : undefined
+  }
+}

@@ -1,0 +1,37 @@
+import type { LogPage } from '../../engine.ts'
+import { within } from '../../with-timeout.ts'
+import { senderOf } from '../broker/envelope.ts'
+import { Feed } from './feed.ts'
+
+/** How long a new follower waits for the subscription before it starts without one. */
+const SUBSCRIBE_TIMEOUT_MS = 1_000
+
+/**
+ * A feed over an engine without a log: followers get live messages only. The node still caches what
+ * it receives, so that a slow follower can catch up.
+ */
+export class LiveFeed<Prepared> extends Feed<Prepared> {
+  #stopWaiting = (): void => {}
+  readonly #subscribedOrLate = within(SUBSCRIBE_TIMEOUT_MS, new Promise<void>((resolve) => {
+    this.#stopWaiting = resolve
+  })).catch(() => {})
+
+  override onSubscribed (): void { this.#stopWaiting() }
+
+  override onPublication (payload: Uint8Array): void {
+    // This node's own messages were delivered when they were broadcast.
+    if (senderOf(payload) !== this.owner.node) this.owner.appendLocally(this.config, payload)
+  }
+
+  override close (): void {
+    this.#stopWaiting()
+    // Without positions, no client can ask for these entries later.
+    this.owner.cache.delete(this.config.name)
+  }
+
+  override async read (after: string | undefined, limit: number): Promise<LogPage> {
+    // `ws.follow` should resolve only when every later message will arrive.
+    await this.#subscribedOrLate
+    return super.read(after, limit)
+  }
+}

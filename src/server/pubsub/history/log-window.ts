@@ -1,0 +1,88 @@
+import type { LogEntry, LogPage } from '../../engine.ts'
+import type { TopicConfig } from './topic-config.ts'
+
+export interface CachedEntry extends LogEntry {
+  /** Orders the entries of all topics for eviction. */
+  readonly sequence: number
+  /** When the log stored the entry, in milliseconds of `performance.now()`. */
+  readonly storedAt: number
+}
+
+/** The cached tail of one topic's log: consecutive entries, up to the newest one. */
+export class LogWindow {
+  readonly config: TopicConfig
+  /** The id of the newest entry, even if that entry has been evicted. */
+  newest: string
+  /** The `sequence` of the newest entry, or 0 before the first one. */
+  sequence = 0
+  /**
+   * A read of up to this many newest entries needs no broker, even if the window is shorter: the
+   * log had no more when it was asked for that many.
+   */
+  completeUpTo = 0
+  /** True while the topic has followers on this node. Its entries can be evicted, but it cannot. */
+  isPinned = false
+  #entries: Array<CachedEntry | undefined> = []
+  /** The entries before this index have been dropped. */
+  #head = 0
+
+  constructor (config: TopicConfig, newest: string) {
+    this.config = config
+    this.newest = newest
+  }
+
+  get length (): number { return this.#entries.length - this.#head }
+  get oldest (): CachedEntry | undefined { return this.#entries[this.#head] }
+  /** The id that precedes the oldest entry. */
+  get start (): string { return this.oldest?.previous ?? this.newest }
+
+  push (entry: CachedEntry): void {
+    this.#entries.push(entry)
+    this.newest = entry.id
+    this.sequence = entry.sequence
+  }
+
+  /** Adds entries before the oldest one. */
+  prepend (entries: readonly CachedEntry[]): void {
+    this.#entries = [...entries, ...this.#entries.slice(this.#head)]
+    this.#head = 0
+  }
+
+  dropOldest (): void {
+    this.#entries[this.#head++] = undefined
+    this.completeUpTo = Math.min(this.completeUpTo, this.length)
+    // `shift` is slow for a long array, so compact only when half of it is empty.
+    if (this.#head * 2 < this.#entries.length) return
+    this.#entries = this.#entries.slice(this.#head)
+    this.#head = 0
+  }
+
+  /** Returns true if the window has every entry after this id. */
+  continues (id: string): boolean {
+    return id === this.newest || this.#indexAfter(id) < this.#entries.length
+  }
+
+  /** Returns true if `read` would return the same as the log. */
+  covers (after: string | undefined, limit: number): boolean {
+    if (after !== undefined) return this.continues(after)
+    return this.length >= limit || this.completeUpTo >= limit
+  }
+
+  /** Like `EngineLog.read`. */
+  read (after: string | undefined, limit: number): LogPage {
+    const wanted = after === undefined ? this.#entries.length - limit : this.#indexAfter(after)
+    const first = Math.max(wanted, this.#head)
+    const entries = this.#entries.slice(first, first + limit) as CachedEntry[]
+    return { newest: this.newest, entries }
+  }
+
+  /** Searches backwards, because most clients were offline only briefly. */
+  #indexAfter (id: string): number {
+    const end = this.#entries.length
+    if (id === this.newest) return end
+    for (let index = end - 1; index >= this.#head; index--) {
+      if (this.#entries[index]?.previous === id) return index
+    }
+    return end
+  }
+}

@@ -1,0 +1,44 @@
+import { createHash } from 'node:crypto'
+import { FST_WEBSOCK_INVALID_OPTION } from '../../errors.ts'
+import { show } from '../../options/check.ts'
+import type { ThrottledLogger } from '../../throttled-logger.ts'
+
+type MessageIdPart = string | number | null | undefined
+
+/**
+ * The idempotency key of a kept message: a string, a number, or an array of them that together form
+ * one id. Numbers count as their strings.
+ *
+ * The message has no id if any part is `undefined` or `null`, or if the last part is `''`.
+ */
+export type MessageId = MessageIdPart | readonly MessageIdPart[]
+
+const MAX_ID_LENGTH = 128
+/** 132 bits of the hash. The length is part of `NumberedMessage.mark` and of the stored formats. */
+const DEDUP_KEY_LENGTH = 22
+
+/**
+ * Returns the fixed-length hash by which an id is deduplicated, or undefined if there is no id.
+ * Throws FST_WEBSOCK_INVALID_OPTION.
+ */
+export function dedupKeyOf (id: MessageId, logger: ThrottledLogger): string | undefined {
+  const parts: readonly unknown[] = Array.isArray(id) ? id : [id]
+  if (parts.includes(undefined)) return undefined
+  // Clients in other languages write a missing ref like this. As an id, it would make all their
+  // messages duplicates of the first one.
+  if (parts.includes(null) || parts.at(-1) === '') {
+    const message = 'the `id` of a kept message is null or empty, so it is not deduplicated: ' +
+      'pass a unique id, or undefined for none; this is logged once'
+    logger.logThrottled('warn', {}, message, Infinity)
+    return undefined
+  }
+  const strings = parts.map((part) => Number.isFinite(part) ? String(part) : part)
+  const isValid = strings.length > 0 && strings.every((part) => typeof part === 'string')
+  if (!isValid || strings.join('').length > MAX_ID_LENGTH) {
+    const expected =
+      `a string, a number or an array of them, with at most ${MAX_ID_LENGTH} characters in all`
+    throw new FST_WEBSOCK_INVALID_OPTION('`id` of a broadcast', expected, show(id))
+  }
+  const hash = createHash('sha256').update(JSON.stringify(strings)).digest('base64url')
+  return hash.slice(0, DEDUP_KEY_LENGTH)
+}

@@ -1,0 +1,159 @@
+import type { NumberedMessage } from '../../engine.ts'
+import type { TopicConfig } from './topic-config.ts'
+
+/** Receives the id of the stored entry, or undefined. */
+type Waiter = (id: string | undefined) => void
+
+/** A message in the outbox. */
+export interface PendingAppend {
+  readonly number: number
+  readonly mark: string | undefined
+  /** Emptied when the message leaves the queue, because `RetryMatcher` may hold on to the rest. */
+  payload: Uint8Array
+  /** In milliseconds of `performance.now()`. */
+  readonly queuedAt: number
+  /** Undefined while it is queued. */
+  outcome: { readonly id: string, readonly storedAt: number } | 'lost' | undefined
+  /** Calls of `broadcast`, which stop waiting when the queue is stuck. */
+  broadcasts: Waiter[] | undefined
+  /** Calls of `ws.append`, which wait for the outcome. */
+  appends: Waiter[] | undefined
+}
+
+const MAX_BATCH_LENGTH = 100
+const MAX_BATCH_BYTES = 1024 * 1024
+/** How long `broadcast` waits while the broker is known to be down. Short outages end sooner. */
+const OUTAGE_TIMEOUT_MS = 2_000
+/** How long `broadcast` waits while the engine considers itself connected. */
+const CONFIRM_TIMEOUT_MS = 8_000
+/** How often the connection is checked between these two timeouts. */
+const POLL_MS = 100
+/** After this many consecutive disconnects during its appends, a queue is quarantined. */
+export const QUARANTINE_DISCONNECTS = 3
+const NO_PAYLOAD = new Uint8Array()
+
+/** The unconfirmed messages of one topic in call order, and the calls that wait for them. */
+export class TopicQueue {
+  readonly config: TopicConfig
+  /** True while the outbox is flushing it. A topic has at most one append in flight. */
+  isFlushing = false
+  /** Consecutive appends that were followed by a disconnect from the broker. */
+  disconnects = 0
+  /** If the engine's count of outages reaches this, the last failed append ended in a disconnect. */
+  suspectedOutage = Infinity
+  /** The earliest time of the next attempt while it is quarantined. */
+  retryAt = 0
+  readonly #messages: PendingAppend[] = []
+  readonly #byMark = new Map<string, PendingAppend>()
+  readonly #isBrokerDown: () => boolean
+  /** The oldest message has timed out, so calls of `broadcast` no longer wait. */
+  #isStuck = false
+  #timer: NodeJS.Timeout | undefined
+
+  constructor (config: TopicConfig, isBrokerDown: () => boolean) {
+    this.config = config
+    this.#isBrokerDown = isBrokerDown
+  }
+
+  get length (): number { return this.#messages.length }
+
+  /** Its oldest message may be what makes the broker disconnect, so that one is sent alone. */
+  get isQuarantined (): boolean { return this.disconnects >= QUARANTINE_DISCONNECTS }
+
+  findByMark (mark: string): PendingAppend | undefined { return this.#byMark.get(mark) }
+
+  push (message: PendingAppend): void {
+    if (message.mark !== undefined) this.#byMark.set(message.mark, message)
+    if (this.#messages.push(message) === 1) this.#restartTimeout()
+  }
+
+  /** Resolves with the id of a queued message, or with undefined once the queue is stuck. */
+  async waitUnlessStuck (message: PendingAppend): Promise<string | undefined> {
+    if (this.#isStuck) return undefined
+    return new Promise((resolve) => {
+      message.broadcasts = [...message.broadcasts ?? [], resolve]
+    })
+  }
+
+  /** Resolves with the id of a queued message, or with undefined if it is given up. */
+  waitForOutcome (message: PendingAppend): Promise<string | undefined> {
+    return new Promise((resolve) => {
+      message.appends = [...message.appends ?? [], resolve]
+    })
+  }
+
+  /** Returns the oldest messages for one append. They stay in the queue. */
+  nextBatch (): NumberedMessage[] {
+    const maxLength = this.isQuarantined ? 1 : MAX_BATCH_LENGTH
+    const batch: NumberedMessage[] = []
+    let bytes = 0
+    for (const { number, mark, payload } of this.#messages) {
+      bytes += payload.length
+      if (batch.length === maxLength || (batch.length > 0 && bytes > MAX_BATCH_BYTES)) break
+      batch.push({ number, mark, payload })
+    }
+    return batch
+  }
+
+  /** Returns the number of messages that were queued for at least `ms`. */
+  countOlderThan (ms: number): number {
+    const queuedBefore = performance.now() - ms
+    const firstYounger = this.#messages.findIndex(({ queuedAt }) => queuedAt > queuedBefore)
+    return firstYounger < 0 ? this.length : firstYounger
+  }
+
+  /**
+   * Removes the `count` oldest messages and resolves their calls. Returns their payload bytes.
+   *
+   * @param ids The ids of their entries. Without them, the messages are lost.
+   */
+  settle (count: number, ids: readonly string[] = []): number {
+    const storedAt = performance.now()
+    let bytes = 0
+    for (const [index, message] of this.#messages.splice(0, count).entries()) {
+      const id = ids[index]
+      bytes += message.payload.length
+      message.payload = NO_PAYLOAD
+      message.outcome = id === undefined ? 'lost' : { id, storedAt }
+      if (message.mark !== undefined) this.#byMark.delete(message.mark)
+      resolveAll(message.broadcasts, id)
+      resolveAll(message.appends, id)
+      message.broadcasts = undefined
+      message.appends = undefined
+    }
+    // Dropping messages is no sign that the broker has recovered.
+    if (ids.length > 0 || this.length === 0) this.#restartTimeout()
+    return bytes
+  }
+
+  #restartTimeout (): void {
+    clearTimeout(this.#timer)
+    this.#isStuck = false
+    this.#checkTimeout()
+  }
+
+  /** Releases all calls of `broadcast` when the oldest message has waited too long. */
+  #checkTimeout (): void {
+    const oldest = this.#messages[0]
+    if (oldest === undefined) return
+    const waitedMs = performance.now() - oldest.queuedAt
+    const timeoutMs = this.#isBrokerDown() ? OUTAGE_TIMEOUT_MS : CONFIRM_TIMEOUT_MS
+    if (waitedMs >= timeoutMs) return this.#releaseBroadcasts()
+    const nextCheckMs = waitedMs < OUTAGE_TIMEOUT_MS
+      ? OUTAGE_TIMEOUT_MS - waitedMs
+      : Math.min(timeoutMs - waitedMs, POLL_MS)
+    this.#timer = setTimeout(() => this.#checkTimeout(), nextCheckMs)
+  }
+
+  #releaseBroadcasts (): void {
+    this.#isStuck = true
+    for (const message of this.#messages) {
+      resolveAll(message.broadcasts, undefined)
+      message.broadcasts = undefined
+    }
+  }
+}
+
+function resolveAll (waiters: readonly Waiter[] | undefined, id: string | undefined): void {
+  for (const resolve of waiters ?? []) resolve(id)
+}

@@ -1,0 +1,32 @@
+import type { TopicConfig } from './topic-config.ts'
+
+/** A validated and encoded message on its way to the log. */
+export interface OutgoingEntry {
+  readonly config: TopicConfig
+  /** The envelope that the log stores. It is a copy, and has its own memory. */
+  readonly payload: Uint8Array
+  /** The hash of the message's `id`, if it has one. */
+  readonly dedupKey: string | undefined
+}
+
+/**
+ * Stores the messages of this process: `Outbox` for a log with `appendOnce`, otherwise
+ * `DirectWriter`. Both methods resolve with the entry's id once the local followers have it, and
+ * never reject.
+ */
+export interface Writer<Entry extends OutgoingEntry> {
+  /**
+   * For `broadcast`. Resolves with undefined if the log is slow to confirm.
+   *
+   * @param message The application's object, by which a retry without an id is recognized.
+   */
+  broadcast (entry: Entry, message: object): Promise<string | undefined>
+  /** For `ws.append`, which has its own timeout. Resolves with undefined only on giving up. */
+  append (entry: Entry): Promise<string | undefined>
+  /** The number of messages that are buffered until the log confirms them. */
+  readonly pendingCount: number
+  stop (): Promise<void>
+}
+
+/** Counts and logs messages that a writer has given up. `reason` ends the log message. */
+export type OnLost = (count: number, reason: string) => void
