@@ -1,8 +1,10 @@
 import { isCodec, type AnyCodec } from '../wire/codec.ts'
-import { findDiscriminatingField, membersOf } from '../server/messages/union.ts'
+import { findDiscriminator } from '../server/messages/discriminator.ts'
+import { membersOf } from '../server/messages/union.ts'
 import { dereference, enter, locate, type Located } from '../server/messages/references.ts'
 import { isObject, toObject, type SchemaObject } from '../server/messages/subschemas.ts'
 import { TypeToken } from '../server/messages/typed.ts'
+import { hasZodCodec } from '../server/messages/zod.ts'
 import type { ChannelOptions } from './channel.ts'
 import { toJson, toJsonSchema, vendorOf } from './json-schema.ts'
 import type { SchemaBook } from './schema-book.ts'
@@ -49,9 +51,9 @@ export function describeMessages (
     ...age
   }
   if (schema instanceof TypeToken) return [{ name: 'message', contentType, payload: {}, ...marks }]
-  // The serializer of zod encodes, so the input of the schema is on the wire. Other codecs get the
-  // output.
-  const encodes = codec === undefined && vendorOf(schema) === 'zod'
+  // zod's serializer encodes, so the schema's input is on the wire. With a `codec` option, only a
+  // schema with two-way transforms is encoded, and any other is parsed to its output.
+  const encodes = codec === undefined ? vendorOf(schema) === 'zod' : hasZodCodec(schema)
   const json = toJsonSchema(schema, part !== 'send' || encodes ? 'input' : 'output')
   return nameMembers(flatten(locate(json, shared)), book).map(({ name, member, payload }) => {
     const { title, description, examples, example } = dereference(member).schema
@@ -92,16 +94,15 @@ function firstCodec (
 }
 
 function nameMembers (members: readonly Located[], book: SchemaBook): Found[] {
-  const outlines = members.map((member) => outlineOf(member))
-  const { names = [], groups = [] } = findDiscriminatingField(outlines) ?? {}
+  const { path = [], groups = [] } = findDiscriminator(members) ?? {}
   return members.flatMap((member, i): Found[] => {
     const payload = book.add(member)
     const literals = [...groups]
-      .filter(([, group]) => group.includes(outlines[i] as object))
+      .filter(([, group]) => group.includes(member))
       .map(([value]) => value)
     const texts = literals.filter((value) => typeof value === 'string')
     if (texts.length > 1) {
-      return texts.map((name) => ({ name, member, payload: narrow(payload, names, name) }))
+      return texts.map((name) => ({ name, member, payload: narrow(payload, path, name) }))
     }
     const { title, $id } = dereference(member).schema
     const name = [...texts, title, $id, ...literals.map(String)]
@@ -122,19 +123,6 @@ function narrow (
   }
   const { enum: _all, anyOf: _any, ...property } = properties[field] as DocumentSchema
   return { ...payload, properties: { ...properties, [field]: { ...property, const: value } } }
-}
-
-/** A copy of a member in which neither it nor one of its properties is a reference. */
-function outlineOf (member: Located): object {
-  const target = dereference(member)
-  const { properties, required } = propertiesOf(target)
-  return {
-    ...target.schema,
-    properties: Object.fromEntries(
-      [...properties].map(([key, property]) => [key, dereference(property).schema])
-    ),
-    required: [...required]
-  }
 }
 
 interface View {

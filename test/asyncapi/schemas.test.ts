@@ -194,7 +194,7 @@ void t.test('zod: received messages have the input type, sent ones the output', 
   t.match(messages['receive.at'], { name: 'at', title: 'At', payload })
   const typeOf = (channel: string): any => document.channels[channel]!.messages['send.n']?.payload
   t.match(typeOf('zod'), { properties: { n: { type: 'string' } } })
-  t.match(typeOf('codec'), { properties: { n: { type: 'number' } } }, 'it encodes the output')
+  t.match(typeOf('codec'), { properties: { n: { type: 'string' } } }, 'as with JSON')
 })
 
 void t.test('a schema that is no JSON Schema is refused; transform converts it', async (t) => {

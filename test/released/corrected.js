@@ -8,6 +8,10 @@
  * released stays.
  */
 module.exports = {
+  'test/asyncapi/schemas.test.ts': {
+    'zod: received messages have the input type, sent ones the output':
+      'with the `codec` option, a zod codec ran in the wrong direction, and was described so'
+  },
   'test/connection/heartbeat.test.ts': {
     'an open connection has no timer':
       'it finds timers of the server by the folders of the source'

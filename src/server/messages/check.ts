@@ -1,8 +1,10 @@
 import { FST_WEBSOCK_ASYNC } from '../errors.ts'
 import { ignoreRejection, isThenable, messageOf } from '../foreign-value.ts'
+import { compileDispatching } from './compile-union.ts'
 import type { MessageCompilers, ValidateFunction } from './compilers.ts'
+import type { Literal } from './discriminator.ts'
 import { TypeToken } from './typed.ts'
-import { findDiscriminatedUnion, type Literal } from './union.ts'
+import type { DiscriminatedUnion } from './union.ts'
 
 // Error texts can quote a key of the message, which may be as long as the message itself.
 const MAX_QUOTED_LENGTH = 200
@@ -21,23 +23,30 @@ export type Check = (message: unknown) => unknown
  * For a discriminated union, only the member that the discriminator selects is validated. That is
  * faster, and the error describes the member that the client meant.
  */
-export function buildCheck (schema: object, compile: MessageCompilers['validator']): Check {
+export function buildCheck (schema: object, compilers: MessageCompilers): Check {
   if (schema instanceof TypeToken) return (message) => message
-  const union = findDiscriminatedUnion(schema)
-  if (union === undefined) return toCheck(compile(schema))
-  const { field, read } = union
-  const checks = new Map(
-    [...union.members].map(([value, member]) => [value, buildCheck(member, compile)])
-  )
+  return compileDispatching<Check>(schema, compilers, {
+    purpose: 'validate',
+    compile: (part) => toCheck(compilers.validator(part, schema)),
+    combine: checkSelectedMember
+  })
+}
+
+function checkSelectedMember (
+  { field, read }: DiscriminatedUnion, checks: ReadonlyMap<Literal, Check>, fallback?: Check
+): Check {
   const allowed = [...checks.keys()].join(', ')
   // "6" selects the member for 6, which then reports the wrong type or coerces it.
   const checksByString = new Map([...checks].map(([value, check]) => [String(value), check]))
   return (message) => {
     const value = read(message)
     const check = checks.get(value as Literal) ?? checksByString.get(String(value))
-    return check === undefined
-      ? new Mismatch(`message/${field} must be one of ${allowed}`)
-      : check(message)
+    if (check !== undefined) return check(message)
+    if (fallback !== undefined) {
+      const result = fallback(message)
+      if (!(result instanceof Mismatch)) return result
+    }
+    return new Mismatch(`message/${field} must be one of ${allowed}`)
   }
 }
 

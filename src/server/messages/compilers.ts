@@ -1,3 +1,5 @@
+import type { Located } from './references.ts'
+
 /**
  * What a Fastify validator compiler returns. The function either returns a boolean and sets
  * `errors`, as Ajv does, or returns `{ error }` or `{ value }`.
@@ -9,12 +11,19 @@ export interface ValidateFunction {
   errors?: ReadonlyArray<{ readonly instancePath?: string, readonly message?: string }> | null
 }
 
-/** Compiles the message schemas of one route. Both compilers throw for an invalid schema. */
+/**
+ * Compiles the message schemas of one route. Both compilers throw for an invalid schema. They
+ * compile `part`, which is either the user's schema, `whole`, or was derived from it.
+ */
 export interface MessageCompilers {
   /** Compiles a validator. For JSON Schema it does not modify the message. */
-  readonly validator: (schema: object) => ValidateFunction
+  readonly validator: (part: object, whole: object) => ValidateFunction
   /** Compiles a serializer that writes only the properties that the schema declares. */
-  readonly serializer: (schema: object) => (message: unknown) => string
+  readonly serializer: (part: object, whole: object) => (message: unknown) => string
   /** False for the schemas of zod and similar libraries, whose structure we do not inspect. */
   readonly isJsonSchema: (schema: object) => boolean
+  /** False when the route uses Fastify's default validator, which only knows JSON Schema. */
+  readonly hasCustomValidator: boolean
+  /** Prepares a schema for resolving its references, including those to shared schemas. */
+  readonly locate: (schema: object) => Located
 }

@@ -109,7 +109,7 @@ function buildEncodeMessage (options: EncodeOptions): Encode {
   const { schema, codec: { opcode }, json } = options
   if (schema === undefined) return toRawFrame
   const encodePayload = buildEncodePayload(schema, options)
-  const union = findDiscriminatedUnion(schema)
+  const union = findDiscriminatedUnion(options.compilers.locate(schema))
   return (message) => {
     let data: string | Uint8Array
     try {

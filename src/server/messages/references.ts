@@ -42,7 +42,7 @@ function indexShared (schemas: readonly unknown[]): SharedIndex {
   const own = new Map<string, Located>()
   const index: Index = { own, shared: undefined }
   for (const schema of schemas) {
-    if (isObject(schema)) collect(schema, { schema, base: ROOT, index }, own)
+    if (isObject(schema)) collect(schema, { schema: {}, base: ROOT, index }, own)
   }
   return index
 }
@@ -52,15 +52,34 @@ export function locate (schema: SchemaObject, shared: Index): Located {
   const own = new Map<string, Located>()
   // A schema without an id needs its own base: ROOT belongs to the shared schemas.
   const base = `${ROOT}?`
-  const located = { schema, base, index: { own, shared: shared.own } }
+  const located = enter(schema, { schema: {}, base, index: { own, shared: shared.own } })
   own.set(base, located)
   collect(schema, located, own)
   return located
 }
 
+/** The same schema, with none of its references resolvable. */
+export function withoutReferences (located: Located): Located {
+  return { ...located, index: { own: new Map(), shared: undefined } }
+}
+
+/** A schema and all that apply with it: the target of its `$ref` and the parts of its `allOf`. */
+export function conjunctsOf (root: Located): Located[] {
+  const found = new Map([[root.schema, root]])
+  for (const located of found.values()) {
+    const { $ref, allOf } = located.schema
+    const target = typeof $ref === 'string' ? resolve($ref, located) : undefined
+    const parts = Array.isArray(allOf) ? allOf.map((part) => enter(toObject(part), located)) : []
+    for (const next of target === undefined ? parts : [target, ...parts]) {
+      if (!found.has(next.schema)) found.set(next.schema, next)
+    }
+  }
+  return [...found.values()]
+}
+
 /** Follows references until it finds a schema that is not only a reference. */
 export function dereference (located: Located): Located {
-  let current = enter(located.schema, located)
+  let current = located
   for (const seen = new Set<SchemaObject>(); !seen.has(current.schema);) {
     const ref = refOf(current.schema)
     if (ref === undefined || !isOnlyReference(current.schema)) break
@@ -76,7 +95,9 @@ export function isOnlyReference (schema: SchemaObject): boolean {
 }
 
 /** Locates a schema that is nested in a located one. */
-export function enter (schema: SchemaObject, { base, index }: Located): Located {
+export function enter (schema: SchemaObject, parent: Located): Located {
+  if (schema === parent.schema) return parent
+  const { base, index } = parent
   return { schema, base: hasId(schema) ? toUri(schema['$id'] as string, base)[0] : base, index }
 }
 

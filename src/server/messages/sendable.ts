@@ -1,105 +1,174 @@
 import { toJson } from '../foreign-value.ts'
+import { literalsOf } from './discriminator.ts'
+import { conjunctsOf, enter, resolve, type Located } from './references.ts'
+import { alternativesOf, isObject, toObject, type SchemaObject } from './subschemas.ts'
 
-/** Throws a TypeError when JSON cannot represent a part of the message. */
+/** Throws a TypeError when JSON cannot represent a part of the value. */
 type CheckSendable = (value: unknown) => void
 
-interface Schema {
-  readonly type?: unknown
-  readonly properties?: Readonly<Record<string, unknown>>
-  readonly items?: unknown
-  readonly additionalProperties?: unknown
-  readonly patternProperties?: unknown
-  readonly anyOf?: unknown
-}
-
 /**
- * Keywords for which the serializer selects a schema by the value, or writes the value unchanged.
- */
-const COMPOSED = ['$ref', 'anyOf', 'oneOf', 'allOf', 'if', 'not', 'enum', 'const'] as const
-const LEAVES = new Set<unknown>(['string', 'number', 'integer', 'boolean', 'null'])
-
-/**
- * Builds a check that rejects functions and symbols, and undefined in arrays, in all parts that a
- * JSON serializer of this schema reads.
+ * Builds a check that rejects functions, symbols, and undefined in arrays. Without it,
+ * fast-json-stringify would write `undefined`, `null` or the source text of a function, and
+ * JSON.stringify would silently omit the value.
  *
- * Without it, fast-json-stringify would write `undefined`, `null` or the source text of a function,
- * and JSON.stringify would omit the value. An undefined property is absent, as in JSON.stringify.
- * Properties that the schema does not name are stripped, so they may have any value. A part for
- * which the schema is open or composed is checked completely.
+ * The check only visits what the serializer will write. A property that the schema strips may hold
+ * anything, such as a callback or an entity's reference back to its parent.
  */
-export function buildCheckSendable (schema: unknown): CheckSendable {
-  if (isLeaf(schema)) return checkLeaf
-  if (
-    typeof schema !== 'object' ||
-    schema === null ||
-    COMPOSED.some((keyword) => keyword in schema)
-  ) {
-    return checkAll
-  }
-  const { type, properties, items, additionalProperties, patternProperties } = schema as Schema
-  if (type === 'array' && items !== undefined && !Array.isArray(items)) {
-    const check = buildCheckSendable(items)
-    return (value) => Array.isArray(value) ? checkItems(value, check) : checkLeaf(value)
-  }
-  if (
-    properties === undefined ||
-    (additionalProperties ?? false) !== false ||
-    patternProperties !== undefined
-  ) {
-    return checkAll
-  }
-  return buildCheckProperties(
-    Object.entries(properties).map(([name, part]) => [name, buildCheckSendable(part)])
-  )
+export function buildCheckSendable (schema: Located): CheckSendable {
+  return new CheckBuilder().build(schema)
 }
 
-/** True for a schema of a scalar, or of a union of scalars. */
-function isLeaf (schema: unknown): boolean {
-  if (typeof schema !== 'object' || schema === null) return false
-  const { type, anyOf } = schema as Schema
-  return (
-    LEAVES.has(type) ||
-    (type === undefined &&
-      Array.isArray(anyOf) &&
-      !('properties' in schema) &&
-      anyOf.every(isLeaf))
-  )
+class CheckBuilder {
+  readonly #checks = new Map<SchemaObject, CheckSendable>()
+
+  build (located: Located): CheckSendable {
+    const known = this.#checks.get(located.schema)
+    if (known !== undefined) return known
+    // A recursive schema needs its check before that is built.
+    this.#checks.set(located.schema, (value) => check(value))
+    const check: CheckSendable = this.#buildNew(located)
+    this.#checks.set(located.schema, check)
+    return check
+  }
+
+  #buildNew (located: Located): CheckSendable {
+    const conjuncts = conjunctsOf(located)
+    if (conjuncts.some(hasUnknownReference)) return checkAll
+    const checks = conjuncts.flatMap((conjunct) => [
+      this.#buildProperties(conjunct),
+      this.#buildOtherProperties(conjunct),
+      this.#buildItems(conjunct),
+      this.#buildBranches(conjunct)
+    ]).filter((check) => check !== undefined)
+    if (checks.length === 1) return checks[0] as CheckSendable
+    if (checks.length > 1) return (value) => { for (const check of checks) check(value) }
+    const allowsAnything = conjuncts.every(({ schema }) =>
+      schema.type === undefined && literalsOf(schema) === undefined)
+    return allowsAnything ? checkAll : checkLeaf
+  }
+
+  #buildChild (child: unknown, parent: Located): CheckSendable {
+    return this.build(enter(toObject(child), parent))
+  }
+
+  #buildProperties (located: Located): CheckSendable | undefined {
+    const { properties } = located.schema
+    if (!isObject(properties)) return undefined
+    return forObjects(compilePropertyChecks(
+      Object.entries(properties).map(([name, child]) => [name, this.#buildChild(child, located)])
+    ))
+  }
+
+  #buildOtherProperties (located: Located): CheckSendable | undefined {
+    const { properties = {}, patternProperties, additionalProperties = false } = located.schema
+    const patterns = Object.entries(toObject(patternProperties)).map(([pattern, child]) =>
+      ({ pattern: new RegExp(pattern), check: this.#buildChild(child, located) }))
+    if (additionalProperties !== false) {
+      patterns.push({ pattern: /^/, check: this.#buildChild(additionalProperties, located) })
+    }
+    if (patterns.length === 0) return undefined
+    return forObjects((object) => {
+      if (Array.isArray(object)) return checkAll(object)
+      for (const name of Object.keys(object)) {
+        if (Object.hasOwn(properties as object, name)) continue
+        patterns.find(({ pattern }) => pattern.test(name))?.check(object[name])
+      }
+    })
+  }
+
+  #buildItems (located: Located): CheckSendable | undefined {
+    const { type, items } = located.schema
+    if (items === undefined && ![type].flat().includes('array')) return undefined
+    const tuple = Array.isArray(items) ? items.map((item) => this.#buildChild(item, located)) : []
+    const checkRest = Array.isArray(items) ? checkAll : this.#buildChild(items, located)
+    return (value) => Array.isArray(value) ? checkItems(value, checkRest, tuple) : checkLeaf(value)
+  }
+
+  /** Checks the branch of a union or a condition that the serializer is expected to choose. */
+  #buildBranches (located: Located): CheckSendable | undefined {
+    const { schema } = located
+    const pairs = schema.if === undefined
+      ? alternativesOf(schema).map((member) => [member, member])
+      : [[schema.if, schema.then], [{}, schema.else]]
+    const branches = pairs.map(([condition, branch]) => ({
+      mayMatch: buildMayMatch(enter(toObject(condition), located)),
+      check: branch === undefined ? checkLeaf : this.#buildChild(branch, located)
+    }))
+    if (branches.length === 0) return undefined
+    if (branches.every(({ check }) => check === checkLeaf)) return checkLeaf
+    return (value) => {
+      if (typeof value !== 'object' || value === null) return checkLeaf(value)
+      branches.find(({ mayMatch }) => mayMatch(value as Fields))?.check(value)
+    }
+  }
 }
 
-/** Checks each item of a list. */
-function checkItems (items: readonly unknown[], check: CheckSendable): void {
-  for (let i = 0; i < items.length; i++) {
-    const item = items[i]
-    if (item === undefined) reject(item)
-    check(item)
+type Fields = Readonly<Record<string, unknown>>
+
+function hasUnknownReference (located: Located): boolean {
+  const { $ref } = located.schema
+  return typeof $ref === 'string' && resolve($ref, located) === undefined
+}
+
+/** A shallow test of an object or array: its type, its required fields and their literals. */
+function buildMayMatch (located: Located): (value: Fields) => boolean {
+  const tests = conjunctsOf(located).flatMap(({ schema }) => {
+    const types = [schema.type ?? ['object', 'array']].flat()
+    const required = (schema.required ?? []) as readonly string[]
+    const properties = toObject(schema.properties)
+    return [
+      (value: Fields) => types.includes(Array.isArray(value) ? 'array' : 'object'),
+      ...required.map((name) => {
+        const literals: readonly unknown[] | undefined = literalsOf(toObject(properties[name]))
+        return (value: Fields) => literals?.includes(value[name]) ?? value[name] !== undefined
+      })
+    ]
+  })
+  return (value) => tests.every((test) => test(value))
+}
+
+/** Applies a check to what the serializer sees of an object: the result of `toJSON`, if any. */
+function forObjects (check: (object: Fields) => void): CheckSendable {
+  return (value) => {
+    if (typeof value !== 'object' || value === null) return checkLeaf(value)
+    const json = toJson(value)
+    if (json === undefined) reject(json)
+    if (typeof json === 'object' && json !== null) check(json as Fields)
+    else checkLeaf(json)
   }
 }
 
 /**
  * Generates a function with the property names in its source text, as fast-json-stringify does. In
- * a loop over the names, the look-ups would take as long as the serializer itself.
+ * a loop over the names, the lookups would take as long as the serializer itself.
  */
-function buildCheckProperties (
+function compilePropertyChecks (
   checks: ReadonlyArray<readonly [name: string, check: CheckSendable]>
-): CheckSendable {
+): (object: Fields) => void {
   const lines = checks.map(([name, check], i) => {
     const value = `json[${JSON.stringify(name)}]`
     return check === checkLeaf
       ? `if (typeof (v = ${value}) === 'function' || typeof v === 'symbol') reject(v)`
       : `checks[${i}](${value})`
   })
-  // eslint-disable-next-line no-new-func -- the names are the application's, and quoted
-  const look = new Function('checks', 'reject', `return (json) => { let v\n${lines.join('\n')} }`)(
-    checks.map(([, check]) => check),
-    reject
-  ) as (json: object) => void
-  return (value) => {
-    if (typeof value !== 'object' || value === null) return checkLeaf(value)
-    const json = toJson(value)
-    if (typeof json === 'object' && json !== null) look(json)
-    else checkLeaf(json)
+  // eslint-disable-next-line no-new-func -- the names come from the app's schema, and are quoted
+  const create = new Function('checks', 'reject', `return (json) => { let v\n${lines.join('\n')} }`)
+  return create(checks.map(([, check]) => check), reject) as (object: Fields) => void
+}
+
+/** @param tuple The checks for the first items, if they differ. */
+function checkItems (
+  items: readonly unknown[], check: CheckSendable, tuple: readonly CheckSendable[] = NO_TUPLE
+): void {
+  for (let i = 0; i < items.length; i++) {
+    const item = items[i]
+    if (item === undefined) reject(item)
+    const checkItem = i < tuple.length ? tuple[i] as CheckSendable : check
+    checkItem(item)
   }
 }
+
+const NO_TUPLE: readonly CheckSendable[] = []
 
 /** Checks everything that JSON.stringify would write. */
 export function checkAll (value: unknown): void {
@@ -111,9 +180,7 @@ export function checkAll (value: unknown): void {
   }
   if (Array.isArray(value)) checkItems(value, checkAll)
   else if (!ArrayBuffer.isView(value)) {
-    for (const name of Object.keys(value)) {
-      checkAll((value as Readonly<Record<string, unknown>>)[name])
-    }
+    for (const name of Object.keys(value)) checkAll((value as Fields)[name])
   }
 }
 

@@ -1,6 +1,7 @@
+import { compileDispatching } from './compile-union.ts'
 import type { MessageCompilers } from './compilers.ts'
+import type { Literal } from './discriminator.ts'
 import { buildCheckSendable } from './sendable.ts'
-import { findDiscriminatedUnion, type Literal } from './union.ts'
 
 type Serialize = (message: unknown) => string
 
@@ -12,23 +13,31 @@ type Serialize = (message: unknown) => string
  * fast-json-stringify would validate the message against each member in turn, which is slow.
  */
 export function buildSerialize (schema: object, compilers: MessageCompilers): Serialize {
-  const union = findDiscriminatedUnion(schema)
-  if (union === undefined) return buildCheckedSerialize(schema, compilers)
-  const { field, read } = union
-  const serializers = new Map<Literal | undefined, Serialize>()
-  for (const [value, member] of union.members) {
-    serializers.set(value, enforceMinItems(member, buildSerialize(member, compilers)))
-  }
-  return (message) => {
-    const value = read(message)
-    const serialize = serializers.get(value)
-    if (serialize === undefined) {
-      throw new TypeError(value === undefined
-        ? `no ${field}, by which the \`send\` schema tells messages apart`
-        : `no member of the \`send\` schema has this ${field}`)
+  return compileDispatching<Serialize>(schema, compilers, {
+    purpose: 'serialize',
+    compile (part, source) {
+      const serialize = compilers.serializer(part, schema)
+      // The serializers of zod and similar libraries validate the message themselves.
+      const checkSendable = compilers.isJsonSchema(part) ? buildCheckSendable(source) : () => {}
+      const checkedSerialize: Serialize = (message) => {
+        if (message === undefined) throw new TypeError('undefined is not JSON')
+        checkSendable(message)
+        return serialize(message)
+      }
+      const isMember = source.schema !== schema
+      return isMember ? enforceMinItems(part, checkedSerialize) : checkedSerialize
+    },
+    combine: ({ field, read }, members) => (message) => {
+      const value = read(message)
+      const serialize = members.get(value as Literal)
+      if (serialize === undefined) {
+        throw new TypeError(value === undefined
+          ? `no ${field}, by which the \`send\` schema tells messages apart`
+          : `no member of the \`send\` schema has this ${field}`)
+      }
+      return serialize(message)
     }
-    return serialize(message)
-  }
+  })
 }
 
 /** Rejects a tuple that lacks its last items, which serializers would write as it is. */
@@ -39,21 +48,5 @@ function enforceMinItems (
   return (message) => {
     if ((message as unknown[]).length >= minItems) return serialize(message)
     throw new TypeError(`it has fewer than ${minItems} items`)
-  }
-}
-
-/**
- * Builds a serializer that rejects values that JSON cannot represent. The serializers of zod and
- * similar libraries validate the message themselves.
- */
-function buildCheckedSerialize (
-  schema: object, { serializer, isJsonSchema }: MessageCompilers
-): Serialize {
-  const serialize = serializer(schema)
-  const checkSendable = isJsonSchema(schema) ? buildCheckSendable(schema) : () => {}
-  return (message) => {
-    if (message === undefined) throw new TypeError('undefined is not JSON')
-    checkSendable(message)
-    return serialize(message)
   }
 }

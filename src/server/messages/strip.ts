@@ -1,8 +1,9 @@
 import { isAnyArrayBuffer, isMap, isSet } from 'node:util/types'
 import { toJson } from '../foreign-value.ts'
-import { buildCheck, Mismatch } from './check.ts'
+import { buildCheck, Mismatch, rejectPromise, type Check } from './check.ts'
 import type { MessageCompilers } from './compilers.ts'
 import { buildSerialize } from './serialize.ts'
+import { hasZodCodec, zodEncode } from './zod.ts'
 
 /**
  * Builds the function that applies a `send` schema for a codec other than JSON. It returns a copy
@@ -10,7 +11,8 @@ import { buildSerialize } from './serialize.ts'
  *
  * For JSON Schema the message is serialized and parsed again, so that every codec strips exactly
  * what JSON does. Values that would not survive that round trip, such as bytes and bigints, are
- * then restored from the original.
+ * then restored from the original. The schemas of other libraries return a stripped copy when they
+ * validate.
  */
 export function buildStrip (
   schema: object, compilers: MessageCompilers
@@ -19,7 +21,11 @@ export function buildStrip (
     const serialize = buildSerialize(schema, compilers)
     return (message) => restore(JSON.parse(serialize(withPlaceholders(message))), message)
   }
-  const check = buildCheck(schema, compilers.validator)
+  // The JSON serializer for zod encodes, whereas a validator would decode.
+  if (hasZodCodec(schema)) return (message) => zodEncode(schema, message)
+  const check = compilers.hasCustomValidator || !isStandardSchema(schema)
+    ? buildCheck(schema, compilers)
+    : buildStandardCheck(schema)
   return (message) => {
     const stripped = check(message)
     if (stripped instanceof Mismatch) throw new TypeError(stripped.message)
@@ -27,18 +33,55 @@ export function buildStrip (
   }
 }
 
+/** The interface that zod, valibot and others share: https://standardschema.dev */
+interface StandardSchema {
+  readonly '~standard': {
+    readonly validate: (value: unknown) => {
+      readonly value?: unknown
+      readonly issues?: ReadonlyArray<{ readonly message: string }>
+    }
+  }
+}
+
+function isStandardSchema (schema: object): schema is StandardSchema {
+  return '~standard' in schema
+}
+
+/** For an app that only sends such schemas, and so has no validator compiler for them. */
+function buildStandardCheck (schema: StandardSchema): Check {
+  return (message) => {
+    const result = schema['~standard'].validate(message)
+    rejectPromise(result, 'the `send` schema')
+    const [issue] = result.issues ?? []
+    return issue === undefined ? result.value : new Mismatch(issue.message)
+  }
+}
+
 /** Replaces a value that JSON cannot represent. It is written as `true` if any value is allowed. */
 const PLACEHOLDER = { toJSON: () => true }
 
-/** Copies plain objects and arrays, replacing bytes, maps, sets and other buffers. */
-function withPlaceholders (value: unknown): unknown {
-  if (value instanceof Uint8Array) return 'bytes'
-  if (needsPlaceholder(value)) return PLACEHOLDER
-  if (Array.isArray(value)) return value.map(withPlaceholders)
-  if (typeof value !== 'object' || value === null || !isPlainObject(value)) return value
-  return Object.fromEntries(
-    Object.entries(value).map(([key, item]) => [key, withPlaceholders(item)])
-  )
+/**
+ * Copies plain objects and arrays, replacing bytes, maps, sets and other buffers. It does not
+ * recurse, because the properties that will be stripped may form cycles or long chains.
+ */
+function withPlaceholders (message: unknown): unknown {
+  const copies = new Map<object, Record<string, unknown>>()
+  const replace = (value: unknown): unknown => {
+    if (typeof value !== 'object' || value === null) return value
+    if (value instanceof Uint8Array) return 'bytes'
+    if (!Array.isArray(value) && !isPlainObject(value)) {
+      return needsPlaceholder(value) ? PLACEHOLDER : value
+    }
+    const copy = copies.get(value) ?? (Array.isArray(value) ? [...value] : { ...value })
+    copies.set(value, copy as Record<string, unknown>)
+    return copy
+  }
+  const result = replace(message)
+  // The iteration also visits the copies that are added meanwhile.
+  for (const copy of copies.values()) {
+    for (const key of Object.keys(copy)) copy[key] = replace(copy[key])
+  }
+  return result
 }
 
 function needsPlaceholder (value: unknown): boolean {

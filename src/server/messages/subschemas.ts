@@ -63,3 +63,37 @@ export function copyChildren (
   const isSchema = typeof value === 'boolean' || isObject(value)
   return SCHEMA.has(keyword) && isSchema ? convert(value) : undefined
 }
+
+/** The members of `anyOf` or `oneOf`. Empty for a schema with neither or both. */
+export function alternativesOf ({ anyOf, oneOf }: SchemaObject): readonly SchemaObject[] {
+  if (anyOf !== undefined && oneOf !== undefined) return []
+  const members = anyOf ?? oneOf
+  return Array.isArray(members) ? members.map(toObject) : []
+}
+
+/** A shallow, writable copy. It keeps the symbols and hidden properties that TypeBox relies on. */
+export function cloneSchema (
+  schema: SchemaObject, omitted: readonly string[]
+): Record<string, unknown> {
+  const copy = {}
+  for (const key of Reflect.ownKeys(schema)) {
+    if (typeof key === 'string' && omitted.includes(key)) continue
+    Object.defineProperty(copy, key, {
+      value: schema[key as string],
+      enumerable: Object.prototype.propertyIsEnumerable.call(schema, key),
+      writable: true,
+      configurable: true
+    })
+  }
+  return copy
+}
+
+/** True for a schema of zod, valibot, ArkType, Joi or a similar library. */
+export function isLibrarySchema (schema: object): boolean {
+  if (typeof schema === 'function') return true
+  if (typeof (schema as SchemaObject).validate === 'function') return true
+  if (!('~standard' in schema)) return false
+  // The JSON Schemas that such libraries export may have `~standard` too, but are plain data.
+  return Object.getPrototypeOf(schema) !== Object.prototype ||
+    Object.values(schema).some((value) => typeof value === 'function')
+}

@@ -1,153 +1,87 @@
-export type Literal = string | number | boolean
+import { findDiscriminator, isLiteral, type Literal } from './discriminator.ts'
+import { dereference, enter, type Located } from './references.ts'
+import { alternativesOf, cloneSchema, type SchemaObject } from './subschemas.ts'
 
-/** A union whose members can be told apart by the value of one field, the discriminator. */
+/** A union in which every member has the discriminator. */
 export interface DiscriminatedUnion {
-  /** The path of the field in a message: `event`, `0` for the first item, `data/type`. */
+  readonly located: Located
+  /** The discriminator's path in a message: `event`, `0` for the first item, `data/type`. */
   readonly field: string
-  /** Reads the value of the field. Undefined when there is no literal. */
+  /** Reads the discriminator of a message. Undefined when there is no literal. */
   readonly read: (message: unknown) => Literal | undefined
-  /** The member for each value. Members that share a value are combined into a smaller union. */
-  readonly members: ReadonlyMap<Literal, object>
+  /** The members that allow each value. */
+  readonly groups: ReadonlyMap<Literal, readonly Located[]>
+  /** False when a message without the discriminator may be valid. */
+  readonly isEnforced: boolean
 }
 
-interface Schema {
-  readonly const?: unknown
-  readonly enum?: readonly unknown[]
-  readonly properties?: Readonly<Record<string, Schema>>
-  readonly required?: readonly string[]
-  /** The schemas of the items, for a tuple. */
-  readonly items?: unknown
-  readonly prefixItems?: unknown
-  readonly minItems?: number
-}
-
-// Keywords that may accompany `anyOf` without changing its meaning.
-const NEUTRAL_KEYWORDS = new Set([
+// Keywords that may accompany `anyOf` or `oneOf` without restricting it.
+const ANNOTATIONS = new Set([
   'anyOf',
   'oneOf',
+  '$comment',
+  '$defs',
   '$id',
   '$schema',
-  'title',
+  'definitions',
+  'deprecated',
   'description',
-  'examples',
   'discriminator',
-  'type'
+  'examples',
+  'title',
+  // TypeBox's name of the type.
+  '~kind'
 ])
 
-/** Returns the members of a JSON Schema that is a union; none for other schemas. */
-export function membersOf (schema: object): readonly object[] {
-  const { anyOf, oneOf } = schema as { anyOf?: unknown, oneOf?: unknown }
-  const members: unknown = anyOf ?? oneOf
-  if (!Array.isArray(members) || (anyOf !== undefined && oneOf !== undefined)) return []
-  const isNeutral = (key: string): boolean =>
-    NEUTRAL_KEYWORDS.has(key) ||
-    (key === 'required' && members.every((member) => requiresAll(member, schema)))
-  return Object.keys(schema).every(isNeutral) ? members as readonly object[] : []
+/** Returns undefined unless the schema is a union and all its members have a discriminator. */
+export function findDiscriminatedUnion (schema: Located): DiscriminatedUnion | undefined {
+  const located = dereference(schema)
+  const members = flatten(located)
+  const discriminator = findDiscriminator(members)
+  if (discriminator === undefined || discriminator.members.length < members.length) return undefined
+  const { path, groups, isEnforced } = discriminator
+  return { located, field: path.join('/'), read: buildRead(path), groups, isEnforced }
 }
 
-/**
- * True when each member requires the fields that the union requires, as OpenAPI's `discriminator`
- * does. Then `required` of the union adds nothing.
- */
-function requiresAll (member: unknown, { required }: Schema): boolean {
-  const own = (member as Schema | null)?.required ?? []
-  return Array.isArray(required) && required.every((name) => own.includes(name as string))
-}
-
-/**
- * Finds the required field whose literals tell the members apart, or else most of them. Undefined
- * when there is none: the members of such a union are tried one by one.
- */
-export function findDiscriminatedUnion (schema: object): DiscriminatedUnion | undefined {
-  const members = flatten(schema)
-  // A copy of the union keeps the symbols by which TypeBox knows it, but not its `$id`.
-  const { $id, ...own } = schema as { readonly $id?: string }
-  if (members.some((member) => refersToWhole(member, $id))) return undefined
-  const best = findDiscriminatingField(members)
-  if (best === undefined || best.count < members.length) return undefined
-  const keyword = 'anyOf' in schema ? 'anyOf' : 'oneOf'
-  return {
-    field: best.names.join('/'),
-    read: buildRead(best.names),
-    members: new Map([...best.groups].map(([value, group]) =>
-      [value, group.length === 1 ? group[0] as object : { ...own, [keyword]: group }]))
-  }
-}
-
-/** A field, and the members with each of its literals. */
-export interface DiscriminatingField {
-  readonly names: readonly string[]
-  readonly groups: ReadonlyMap<Literal, readonly object[]>
-  /** How many members have it. */
-  readonly count: number
-}
-
-/** Finds the field that most members have, and of such fields the one that tells most apart. */
-export function findDiscriminatingField (
-  members: readonly object[]
-): DiscriminatingField | undefined {
-  const fields = members.map((member) => fieldsOf(member))
-  const paths = new Set(fields.flatMap((own) => [...own.keys()]))
-  const [best] = Array.from(paths, (path) => {
-    const literals = fields.flatMap((own) => own.get(path) ?? [])
-    const groups = new Map([...new Set(literals)].map((value) =>
-      [value, members.filter((_, i) => fields[i]?.get(path)?.includes(value))]))
-    return {
-      names: path.split(SEPARATOR),
-      groups,
-      count: fields.filter((own) => own.has(path)).length,
-      largest: Math.max(...[...groups.values()].map(({ length }) => length)),
-      isText: literals.every((value) => typeof value === 'string')
-    }
+/** The members of a union. A plain `anyOf` inside an `anyOf` is replaced by its own members. */
+export function flatten (union: Located): Located[] {
+  return alternativesOf(union.schema).flatMap((member) => {
+    const isPlainUnion = 'anyOf' in union.schema && alternativesOf(member).length > 0 &&
+      'anyOf' in member && !('$id' in member) && constraintsOf(member).length === 0
+    return isPlainUnion ? flatten(enter(member, union)) : [enter(member, union)]
   })
-    .filter(({ largest, count }) => largest === 1 || largest < count)
-    .sort((a, b) => b.count - a.count || a.largest - b.largest ||
-      a.names.length - b.names.length || Number(b.isText) - Number(a.isText))
-  return best
 }
 
-/** The members of a union, and those of unions in it that have no `$id` to refer to. */
-function flatten (schema: object): readonly object[] {
-  return membersOf(schema).flatMap((member) =>
-    membersOf(member).length > 0 && 'anyOf' in schema && 'anyOf' in member && !('$id' in member)
-      ? flatten(member)
-      : [member])
+/**
+ * The keywords with which a union restricts its members. This includes non-enumerable ones, such
+ * as the refinements of TypeBox.
+ */
+export function constraintsOf (union: SchemaObject): string[] {
+  return Object.getOwnPropertyNames(union).filter((keyword) => !ANNOTATIONS.has(keyword))
 }
 
-/** True for a member that refers to its union. Compiled alone, it would refer to itself. */
-function refersToWhole (member: object, id: string | undefined): boolean {
-  const text = JSON.stringify(member)
-  return /"\$(ref|dynamicRef|recursiveRef)":"#/.test(text) || text.includes(`"$ref":"${id}`)
+/**
+ * The members of a union that adds nothing to their content. Empty for any other schema.
+ *
+ * @param discriminator The name of a field that every member is known to require.
+ */
+export function membersOf (schema: object, discriminator?: string): readonly SchemaObject[] {
+  const members = alternativesOf(schema as SchemaObject)
+  const isRequiredByAll = (name: unknown): boolean => name === discriminator ||
+    members.every(({ required }) => Array.isArray(required) && required.includes(name))
+  const addsNothing = Object.entries(schema).every(([keyword, value]) =>
+    ANNOTATIONS.has(keyword) ||
+    keyword === 'type' ||
+    // OpenAPI documents repeat the discriminator in the union's `required`.
+    (keyword === 'required' && Array.isArray(value) && value.every(isRequiredByAll)))
+  return addsNothing ? members : []
 }
 
-/** The literals of each required field that has only literals, by its path. */
-type Fields = ReadonlyMap<string, readonly Literal[]>
-
-// Between the names of a path. No name contains it.
-const SEPARATOR = '\0'
-
-function fieldsOf (schema: Schema, names: readonly string[] = []): Fields {
-  const members = membersOf(schema)
-  if (members.length > 0) return joinFields(members.map((member) => fieldsOf(member, names)))
-  const literals = schema.enum ?? [schema.const]
-  if (literals.every(isLiteral)) {
-    return new Map(names.length === 0 ? [] : [[names.join(SEPARATOR), literals]])
-  }
-  const { properties = {}, required = [], items, prefixItems = items, minItems = 0 } = schema
-  const parts = Array.isArray(prefixItems)
-    ? Object.entries<Schema>(prefixItems.slice(0, minItems))
-    : Object.entries(properties).filter(([name]) => required.includes(name))
-  return new Map(parts.flatMap(([name, part]) => [...fieldsOf(part, [...names, name])]))
-}
-
-/** The fields that all members have, with the literals of all. */
-function joinFields (all: readonly Fields[]): Fields {
-  const paths = [...all[0]?.keys() ?? []].filter((path) => all.every((own) => own.has(path)))
-  return new Map(paths.map((path) => [path, all.flatMap((own) => own.get(path) ?? [])]))
-}
-
-function isLiteral (value: unknown): value is Literal {
-  return typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean'
+/** Copies a union with all its constraints, but only some of its members. */
+export function narrow (union: Located, members: readonly Located[]): Located {
+  const copy = cloneSchema(union.schema, ['$id', 'discriminator'])
+  copy['anyOf' in copy ? 'anyOf' : 'oneOf'] = members.map(({ schema }) => schema)
+  return { ...union, schema: copy }
 }
 
 function buildRead ([name = '', ...inner]: readonly string[]): DiscriminatedUnion['read'] {
@@ -163,10 +97,7 @@ function readLiteral (message: unknown, name: string): Literal | undefined {
   return isLiteral(value) ? value : undefined
 }
 
-/**
- * Reads the key under which `on` has the callback for a message. Keys of objects are strings, so
- * that of the number 1 is `1`.
- */
+/** Reads the key of a message's callback in `on`. Keys are strings, so the number 1 gives `'1'`. */
 export function readCallbackKey (message: unknown, field: string): string {
   const value = readLiteral(message, field)
   return typeof value === 'string' ? value : String(value ?? '')

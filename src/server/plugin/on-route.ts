@@ -1,7 +1,9 @@
 import type { FastifyInstance, RouteOptions } from 'fastify'
 import { FST_WEBSOCK_INVALID_HANDLER } from '../errors.ts'
-import { readCompilerOptions, type CompilerOptions } from './compiler-options.ts'
-import { buildRouteContexts, MESSAGE_SCHEMAS } from './route-context.ts'
+import { TypeToken } from '../messages/typed.ts'
+import { CompilerOptions } from './compiler-options.ts'
+import { buildRouteContexts } from './route-context.ts'
+import { SCHEMA_KEYS } from './route-schemas.ts'
 import { checkMethods, hasOwnHandler } from './route-methods.ts'
 import type { ResolvedOptions } from '../options/options.ts'
 import { resolveRouteOptions } from './options.ts'
@@ -16,7 +18,7 @@ export class OnRouteHooks {
   readonly routes: MountedRoute[] = []
   readonly #options: ResolvedOptions
   readonly #plugin: PluginContext
-  #compilerOptions: CompilerOptions | undefined
+  readonly #compilerOptions = new CompilerOptions()
   readonly #handlers = new WeakMap<RouteOptions, RouteOptions['handler']>()
 
   constructor (options: ResolvedOptions, plugin: PluginContext) {
@@ -33,6 +35,7 @@ export class OnRouteHooks {
       )
     }
     if (declared.websocketHandler !== undefined) {
+      removeTypeTokens(declared)
       // Fastify adds a HEAD route for each GET route. A HEAD request cannot be upgraded.
       if (declared.method !== 'HEAD') this.#declare(instance, declared)
       if (!hasOwnHandler(declared)) hideFromSwagger(declared)
@@ -53,7 +56,7 @@ export class OnRouteHooks {
   /** Compiles the message schemas of all routes. Throws FST_WEBSOCK_INVALID_SCHEMA. */
   compile (): void {
     for (const route of this.routes) {
-      route.contexts = buildRouteContexts(route, this.#plugin, this.#compilerOptions ?? {})
+      route.contexts = buildRouteContexts(route, this.#plugin, this.#compilerOptions)
     }
   }
 
@@ -67,10 +70,17 @@ export class OnRouteHooks {
     const route = new MountedRoute(name, instance, declared, options, this.#plugin)
     route.mount()
     this.routes.push(route)
-    if (declared.schema?.websocket !== undefined) {
-      this.#compilerOptions ??= readCompilerOptions(instance)
-    }
+    if (declared.schema?.websocket !== undefined) this.#compilerOptions.inspect(instance)
   }
+}
+
+/** `params: typed<T>()` and the like only provide a type. Compilers and plugins must not see them. */
+function removeTypeTokens (declared: RouteOptions): void {
+  const schema: Record<string, unknown> = { ...declared.schema }
+  const typedParts = Object.keys(schema).filter((part) => schema[part] instanceof TypeToken)
+  if (typedParts.length === 0) return
+  for (const part of typedParts) delete schema[part]
+  declared.schema = schema
 }
 
 export function warnOfAnyOrigin (instance: FastifyInstance, where: string): void {
@@ -82,7 +92,7 @@ export function warnOfAnyOrigin (instance: FastifyInstance, where: string): void
 
 /** Warns about `schema.receive` and the like, with which a route would validate nothing. */
 function warnOfMisplacedSchemas (instance: FastifyInstance, where: string, schema = {}): void {
-  const misplaced = MESSAGE_SCHEMAS.filter((part) => Object.hasOwn(schema, part))
+  const misplaced = SCHEMA_KEYS.filter((part) => Object.hasOwn(schema, part))
   for (const part of misplaced) {
     instance.log.warn(
       `${where}: \`schema.${part}\` has no effect. Write \`schema: { websocket: { ${part} } }\``

@@ -2,6 +2,7 @@ import type { RouteOptions } from 'fastify'
 import { FST_WEBSOCK_INVALID_SCHEMA } from '../errors.ts'
 import { messageOf } from '../foreign-value.ts'
 import { pathOf, type RequestKind } from '../messages/requests/kinds.ts'
+import { isObject } from '../messages/subschemas.ts'
 
 /** The keys of `schema.websocket`. */
 export const SCHEMA_KEYS = ['receive', 'send', 'info', 'answer', 'replies', 'joins'] as const
@@ -53,6 +54,8 @@ function readKinds (table: unknown, isJoin: boolean, route: string): RequestKind
 function readSchema (given: unknown, part: string, route: string): object {
   // JSON Schema allows `true` (matches everything) and `false` (matches nothing).
   if (typeof given === 'boolean') return given ? {} : { not: {} }
+  // A builder of fluent-json-schema is converted to JSON Schema, as in Fastify.
+  if (isObject(given) && given.isFluentSchema === true) return given.valueOf()
   // Schemas of some libraries are functions or classes.
   if (typeof given === 'function' || (typeof given === 'object' && given !== null)) return given
   throw new FST_WEBSOCK_INVALID_SCHEMA(route, part, 'it is not an object')

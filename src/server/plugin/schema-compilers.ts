@@ -1,184 +1,176 @@
-import AjvCompiler from '@fastify/ajv-compiler'
-import SerializerCompiler from '@fastify/fast-json-stringify-compiler'
-import type { FastifyInstance, FastifySchemaCompiler, RouteOptions } from 'fastify'
+import createDefaultSerializer from '@fastify/fast-json-stringify-compiler'
+import type { FastifyInstance, RouteOptions } from 'fastify'
 import { ignoreRejection, isThenable } from '../foreign-value.ts'
 import type { MessageCompilers, ValidateFunction } from '../messages/compilers.ts'
+import { locate, SharedIndexes } from '../messages/references.ts'
+import { isLibrarySchema, type SchemaObject } from '../messages/subschemas.ts'
 import type { CompilerOptions } from './compiler-options.ts'
+import { getDelegatingCompiler, getStrictCompiler, type ValidatorCompiler } from './strict-ajv.ts'
 
-type Compile = FastifySchemaCompiler<object>
-type CompileSerializer = (route: {
+type Compile<T> = (schema: object) => T
+type Serialize = (message: unknown) => string
+type SerializerCompiler = (route: {
   schema: object
   method: string
   url: string
   httpStatus: string
-}) => (message: unknown) => string
+}) => Serialize
 
-interface AjvFormats {
-  readonly addFormat: (name: string, format: unknown) => unknown
-}
-
-interface AjvOptions {
-  readonly customOptions?: { readonly formats?: object }
-  readonly onCreate?: (ajv: AjvFormats) => void
-}
-
-// Some compilers depend on the part: TypeBox's coerces all parts but `body`, others accept only
-// Fastify's four parts.
+// Messages are compiled as bodies. TypeBox's compiler coerces every other part, and some compilers
+// reject a part that Fastify does not have.
 const HTTP_PART = 'body'
 
+// Only their names identify the compilers that Fastify creates.
+const DEFAULT_VALIDATOR_NAME = 'bound buildValidatorFunction'
+const DEFAULT_SERIALIZER_NAME = 'bound responseSchemaCompiler'
+
+const sharedIndexes = new WeakMap<CompilerOptions, SharedIndexes>()
+
 /**
- * Builds the compilers of a route's message schemas. They are those of the route or of the
- * instance, so that any type provider works.
- *
- * Fastify's default validator coerces types, sets defaults and removes unknown properties. That is
- * right for query strings and wrong for messages. A validator that does so is replaced by an Ajv
- * compiler with the same shared schemas and the application's options (`options`), but without
- * these three features. A route that needs them sets its own `validatorCompiler`.
+ * Builds the compilers for a route's message schemas from those of the route or the instance, so
+ * that every type provider works.
  */
 export function buildMessageCompilers (
   instance: FastifyInstance,
   route: RouteOptions,
   options: CompilerOptions
 ): MessageCompilers {
-  // Fastify's type says that it always exists. It is undefined until it is set or a route needs it.
-  const given = (route.validatorCompiler ?? instance.validatorCompiler) as Compile | undefined
-  const jsonSchema = given === undefined || speaksJsonSchema(given)
-  const replaced =
-    route.validatorCompiler === undefined &&
-    given !== undefined &&
-    jsonSchema &&
-    (alters(given) || losesFormats(given, options))
-  // A compiler may know JSON Schema and functions, such as classes.
-  const isJsonSchema = (schema: object): boolean => jsonSchema && typeof schema !== 'function'
-  const ownSerializer = (route.serializerCompiler ?? instance.serializerCompiler) as
-    CompileSerializer | undefined
-  const { url } = route
+  // Despite Fastify's type, it is undefined until the app sets it or a route needs it.
+  const given =
+    (route.validatorCompiler ?? instance.validatorCompiler) as ValidatorCompiler | undefined
+  const supportsJson = given === undefined || supportsJsonSchema(given)
+  const hasCustomValidator = given !== undefined &&
+    (given.name !== DEFAULT_VALIDATOR_NAME || options.customValidators.has(given))
+  const isJsonSchema = (schema: object): boolean => supportsJson && !isLibrarySchema(schema)
+  const withStrict: Compile<ValidateFunction> = (schema) =>
+    compile(getStrictCompiler(instance, options), schema, route.url)
+  const withPreferred = given !== undefined && supportsJson
+    ? chooseJsonValidator(given, hasCustomValidator, instance, route, options)
+    : undefined
+  const indexes = sharedIndexes.get(options) ?? new SharedIndexes()
+  sharedIndexes.set(options, indexes)
   return {
     isJsonSchema,
-    validator: (schema) => compileWith(
-      replaced && isJsonSchema(schema) ? undefined : given,
-      () => strictAjvOf(instance, options),
-      isJsonSchema(schema),
-      (compile) => compile({ schema, method: 'GET', url, httpPart: HTTP_PART }) as ValidateFunction
-    ),
-    serializer: (schema) => compileWith(
-      ownSerializer,
-      () => SerializerCompiler()(instance.getSchemas(), options.serializer ?? {}) as never,
-      isJsonSchema(schema),
-      (compile) => compile({ schema, method: 'GET', url, httpStatus: 'websocket' })
-    )
+    hasCustomValidator,
+    locate: (schema) => locate(schema as SchemaObject, indexes.of(instance)),
+    validator (part, whole) {
+      if (isJsonSchema(whole)) return compileOrFallBack(part, whole, withPreferred, withStrict)
+      if (hasCustomValidator) return compile(given, part, route.url)
+      throw new TypeError("Fastify's default validator only supports JSON Schema")
+    },
+    serializer: buildSerializerCompiler(instance, route, options)
   }
 }
 
 /**
- * Compiles with the application's compiler, or with the default one when there is none. With
- * `again`, also with the default one when the first throws: a context inherits the compilers of its
- * parent, and those do not know the schemas that were added in this context.
+ * Decides how JSON Schemas are validated. Undefined stands for our strict Ajv.
+ *
+ * Fastify's default validator coerces types, fills in defaults and removes unknown properties,
+ * which suits query strings but not messages. An instance's validator that does any of this is
+ * replaced. A route's own `validatorCompiler` is always used as it is.
  */
-function compileWith<Compiler, T> (
-  own: Compiler | undefined,
-  byDefault: () => Compiler,
-  again: boolean,
-  compile: (compiler: Compiler) => T
+function chooseJsonValidator (
+  given: ValidatorCompiler,
+  isCustom: boolean,
+  instance: FastifyInstance,
+  route: RouteOptions,
+  options: CompilerOptions
+): Compile<ValidateFunction> | undefined {
+  const withGiven: Compile<ValidateFunction> = (schema) => compile(given, schema, route.url)
+  if (route.validatorCompiler !== undefined) return withGiven
+  // Fastify's default compiler lets ajv-formats replace the app's formats of the same name.
+  if (!isCustom && options.ajv?.customOptions?.formats !== undefined) return undefined
+  if (!modifiesData(given)) return withGiven
+  if (!isCustom) return undefined
+  return (schema) => compile(getDelegatingCompiler(instance, withGiven), schema, route.url)
+}
+
+function buildSerializerCompiler (
+  instance: FastifyInstance, route: RouteOptions, options: CompilerOptions
+): MessageCompilers['serializer'] {
+  const given =
+    (route.serializerCompiler ?? instance.serializerCompiler) as SerializerCompiler | undefined
+  const using = (compiler: SerializerCompiler): Compile<Serialize> => (schema) =>
+    compiler({ schema, method: 'GET', url: route.url, httpStatus: 'websocket' })
+  const withDefault: Compile<Serialize> = (schema) =>
+    using(createDefaultSerializer()(instance.getSchemas(), options.serializer ?? {}))(schema)
+  return (part, whole) => {
+    if (!isLibrarySchema(whole)) {
+      return compileOrFallBack(part, whole, given && using(given), withDefault)
+    }
+    if (given !== undefined && given.name !== DEFAULT_SERIALIZER_NAME) return using(given)(part)
+    // It would take a valibot object for a JSON Schema without properties, and write `{}`.
+    throw new TypeError("Fastify's default serializer only supports JSON Schema")
+  }
+}
+
+/**
+ * Uses the default compiler when the preferred one rejects the user's schema. A context inherits
+ * its parent's compiler, which does not know the schemas that were added in that context.
+ */
+function compileOrFallBack<T> (
+  part: object, whole: object, withPreferred: Compile<T> | undefined, withDefault: Compile<T>
 ): T {
-  if (own === undefined) return compile(byDefault())
+  if (withPreferred === undefined) return withDefault(part)
   try {
-    return compile(own)
+    return withPreferred(part)
   } catch (error) {
-    if (!again) throw error
+    // Taking a schema apart must not change its compiler, which might drop a constraint.
+    if (part !== whole && succeeds(() => withPreferred(whole))) throw error
     try {
-      return compile(byDefault())
+      return withDefault(part)
     } catch {
       throw error
     }
   }
 }
 
-/** One factory for each app: contexts that share the same schemas get the same Ajv from it. */
-const ajvFactories = new WeakMap<CompilerOptions, ReturnType<typeof AjvCompiler>>()
-const strictAjvs = new WeakMap<FastifyInstance, Compile>()
-
-/** The strict Ajv compiler of a context, created at the first use. */
-function strictAjvOf (instance: FastifyInstance, options: CompilerOptions): Compile {
-  const { log } = instance
-  // Without a logger Ajv writes to the console.
-  const logger = { log: log.info.bind(log), warn: log.warn.bind(log), error: log.error.bind(log) }
-  const { customOptions, onCreate, ...others } = (options.ajv ?? {}) as AjvOptions
-  const factory = ajvFactories.get(options) ?? AjvCompiler()
-  ajvFactories.set(options, factory)
-  const compile =
-    strictAjvs.get(instance) ??
-    (factory(
-      instance.getSchemas() as never,
-      {
-        ...others,
-        onCreate: (ajv: AjvFormats) => {
-          for (const [name, format] of Object.entries(customOptions?.formats ?? {})) {
-            ajv.addFormat(name, format)
-          }
-          onCreate?.(ajv)
-        },
-        customOptions: {
-          logger,
-          ...customOptions,
-          coerceTypes: false,
-          useDefaults: false,
-          removeAdditional: false
-        }
-      } as never
-    ) as unknown as Compile)
-  strictAjvs.set(instance, compile)
-  return compile
+function succeeds (action: () => unknown): boolean {
+  try {
+    action()
+    return true
+  } catch {
+    return false
+  }
 }
 
-/**
- * Tells whether a compiler overrides formats of the application: Fastify's default compiler
- * replaces them by formats of ajv-formats with the same name. Only its name identifies that
- * compiler.
- */
-function losesFormats (compile: Compile, options: CompilerOptions): boolean {
-  const { customOptions } = (options.ajv ?? {}) as AjvOptions
-  return customOptions?.formats !== undefined && compile.name === 'bound buildValidatorFunction'
+function compile (compiler: ValidatorCompiler, schema: object, url: string): ValidateFunction {
+  return compiler({ schema, method: 'GET', url, httpPart: HTTP_PART }) as ValidateFunction
 }
 
-/** For each way in which a validator may change data: a schema, and data that it would change. */
-const CHANGES: ReadonlyArray<[schema: object, data: object]> = [
+/** For each way in which a validator may modify data: a schema, and data that it would modify. */
+const MODIFICATIONS: ReadonlyArray<[schema: object, data: object]> = [
   [{ properties: { coerced: { type: 'integer' } } }, { coerced: '1' }],
   [{ properties: { filled: { type: 'integer', default: 1 } } }, {}],
   [{ properties: {}, additionalProperties: false }, { removed: 1 }]
 ]
 
-/** Tells whether the validators of a compiler change the data. */
-function alters (compile: Compile): boolean {
-  return CHANGES.some(([schema, data]) => {
+function modifiesData (compiler: ValidatorCompiler): boolean {
+  return MODIFICATIONS.some(([schema, data]) => {
     const before = JSON.stringify(data)
     const copy = { ...data }
-    const result = run(compile, { type: 'object', ...schema }, copy) as { value?: unknown } | null
-    return JSON.stringify(copy) !== before || JSON.stringify(result?.value ?? copy) !== before
+    const result = probe(compiler, { type: 'object', ...schema }, copy)
+    const returned = (result as { value?: unknown } | null)?.value ?? copy
+    return JSON.stringify(copy) !== before || JSON.stringify(returned) !== before
   })
 }
 
-/**
- * Tells whether a compiler supports JSON Schema. A compiler for other schemas (zod, for example)
- * throws, or refuses data that matches.
- */
-function speaksJsonSchema (compile: Compile): boolean {
+/** A compiler for another schema language, such as zod, throws or gives the wrong verdict. */
+function supportsJsonSchema (compiler: ValidatorCompiler): boolean {
+  const accepts = (data: unknown): boolean => {
+    const result = probe(compiler, { type: 'integer' }, data)
+    return result !== false && (result as { error?: unknown } | undefined)?.error === undefined
+  }
   try {
-    const accepts = (data: unknown): boolean => {
-      const result: unknown = run(compile, { type: 'integer' }, data)
-      return result !== false && (result as { error?: unknown } | undefined)?.error === undefined
-    }
     return accepts(1) && !accepts('a')
   } catch {
     return false
   }
 }
 
-function run (compile: Compile, schema: object, data: unknown): unknown {
-  const result = (
-    compile({ schema, method: 'GET', url: '', httpPart: HTTP_PART }) as (data: unknown) => unknown
-  )(data)
-  // messages/check.ts refuses promises. Here the rejection must not end the process.
+function probe (compiler: ValidatorCompiler, schema: object, data: unknown): unknown {
+  const result = compile(compiler, schema, '')(data)
+  // messages/check.ts reports async validators. Here their rejection must not crash the process.
   if (isThenable(result)) ignoreRejection(result)
   return result
 }

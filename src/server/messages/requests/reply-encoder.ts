@@ -72,6 +72,6 @@ function buildEncodeWithCodec (
 
 /** Undefined counts as well, for `z.void()`. It has no JSON form, so null stands in for it. */
 function acceptsNull (schema: object, { compilers }: Options): boolean {
-  const check = buildCheck(schema, compilers.validator)
+  const check = buildCheck(schema, compilers)
   return [null, undefined].some((value) => !(check(value) instanceof Mismatch))
 }
