@@ -3,7 +3,11 @@ import type { Bridge } from '../broker/bridge.ts'
 import { DedupCache } from './dedup-cache.ts'
 import type { Serialized } from './feed.ts'
 import type { Feeds } from './feeds.ts'
-import type { OnLost, OutgoingEntry, Writer } from './writer.ts'
+import type { TopicConfig } from './topic-config.ts'
+import { PENDING_OVERHEAD_BYTES, type OnLost, type OutgoingEntry, type Writer } from './writer.ts'
+
+/** The memory limit for messages that wait for the engine's first connection. */
+const MAX_STARTUP_BYTES = 16 * 1024 * 1024
 
 export interface SerializedEntry<Prepared> extends OutgoingEntry {
   /** The message for the local followers, if there are any. Valid during the call only. */
@@ -24,7 +28,9 @@ interface DirectWriterOptions<Prepared> {
  * within this process only.
  */
 export class DirectWriter<Prepared> implements Writer<SerializedEntry<Prepared>> {
-  readonly pendingCount = 0
+  /** The messages that wait for the engine's first connection. */
+  pendingCount = 0
+  #pendingBytes = 0
   readonly #options: DirectWriterOptions<Prepared>
   /** The outcome of the first attempt for each id. */
   readonly #outcomes = new DedupCache<Promise<string | undefined>>()
@@ -33,18 +39,45 @@ export class DirectWriter<Prepared> implements Writer<SerializedEntry<Prepared>>
     this.#options = options
   }
 
-  async stop (): Promise<void> { this.#outcomes.stop() }
+  async stop (): Promise<void> {
+    if (this.pendingCount > 0) await this.#options.bridge?.startup
+    this.#outcomes.stop()
+  }
 
   broadcast (entry: SerializedEntry<Prepared>): Promise<string | undefined> {
+    if (this.#isLogStarting) return this.#afterStartup(entry, () => this.broadcast(entry))
     return this.#findOutcome(entry) ?? this.#storeAndRemember(entry)
   }
 
   async append (entry: SerializedEntry<Prepared>): Promise<string | undefined> {
+    if (this.#isLogStarting) return this.#afterStartup(entry, () => this.append(entry))
     const earlier = this.#findOutcome(entry)
     if (earlier === undefined) return this.#storeAndRemember(entry)
     // If the earlier attempt was not confirmed, risk a duplicate. Otherwise every retry of the
     // client would fail until the id expires.
     return await earlier ?? this.#storeAndRemember({ ...entry, serialized: undefined })
+  }
+
+  get #isLogStarting (): boolean {
+    const { bridge } = this.#options
+    return bridge?.isStarting === true && bridge.hasLog
+  }
+
+  /** Delays a write until the engine's first connection attempt has ended. */
+  async #afterStartup (
+    { payload }: OutgoingEntry, write: () => Promise<string | undefined>
+  ): Promise<string | undefined> {
+    const bytes = payload.length + PENDING_OVERHEAD_BYTES
+    if (this.#pendingBytes + bytes > MAX_STARTUP_BYTES) {
+      this.#options.onLost(1, 'too many wait for the broker')
+      return undefined
+    }
+    this.pendingCount++
+    this.#pendingBytes += bytes
+    await this.#options.bridge?.startup
+    this.pendingCount--
+    this.#pendingBytes -= bytes
+    return write()
   }
 
   #findOutcome ({ config, dedupKey }: OutgoingEntry): Promise<string | undefined> | undefined {
@@ -82,7 +115,7 @@ export class DirectWriter<Prepared> implements Writer<SerializedEntry<Prepared>>
   }
 
   async #appendToLog (
-    bridge: Bridge, config: OutgoingEntry['config'], payload: Uint8Array
+    bridge: Bridge, config: TopicConfig, payload: Uint8Array
   ): Promise<string | undefined> {
     const id = await bridge.append(config.name, payload, config)
     if (id === undefined) return undefined

@@ -87,6 +87,13 @@ export class Feeds<Prepared> implements FeedOwner<Prepared> {
     return entry.id
   }
 
+  /** Deletes a history that is stored in this process. The topic's cursors then find a gap. */
+  clearLocally (config: TopicConfig): void {
+    this.cache.clear(config)
+    this.#feeds.get(config.name)?.refresh()
+    this.cache.evict()
+  }
+
   /**
    * Waits until a message that this node has appended to the engine's log has reached the local
    * followers. Resolves with false if the log does not have it or cannot be read.

@@ -1,5 +1,8 @@
 import type { TopicConfig } from './topic-config.ts'
 
+/** The memory of a buffered message besides its payload. */
+export const PENDING_OVERHEAD_BYTES = 400
+
 /** A validated and encoded message on its way to the log. */
 export interface OutgoingEntry {
   readonly config: TopicConfig
