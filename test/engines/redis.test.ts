@@ -5,7 +5,10 @@ import { skipWithout } from '../helpers/browser.ts'
 import { forkEngines, redisHarness, runConformance } from '../helpers/engines.ts'
 import { connectAdmin, REDIS_CLIENTS } from '../helpers/redis-clients.ts'
 import { LONG } from '../helpers/scale.ts'
+import { snapshotRedis } from './logs.ts'
 
+const skip = skipWithout('redis-server')
+/** The variant that runs without `LONG`. */
 const QUICK = 'ioredis 6, sharded'
 
 // Each test has its own broker, and mostly waits.
@@ -15,12 +18,15 @@ for (const { name, create } of REDIS_CLIENTS) {
   for (const sharded of [false, true]) {
     const mode = sharded ? 'sharded' : 'plain'
     if (!LONG && `${name}, ${mode}` !== QUICK) continue
-    void t.test(`with ${name}, ${mode}`, { skip: skipWithout('redis-server') }, async (t) => {
+    void t.test(`redisEngine conforms with ${name}, ${mode}`, { skip }, async (t) => {
       const broker = await startRedis(t)
       const client = create(broker.port)
       runConformance(t, {
         ...redisHarness(broker, () => redisEngine(client, { sharded }), async (...command) =>
           (await connectAdmin(t, broker.port)).ask(...command)),
+        hasClear: true,
+        hasAges: true,
+        snapshotLog: async () => snapshotRedis(await connectAdmin(t, broker.port)),
         engineProcess: forkEngines(t, name, broker.port, mode)
       })
     })
