@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net'
+import { LARGE_FRAME_BYTES } from './frame-writer.ts'
 
 /**
  * The protocol between two processes. A subscriber (`PeerClient`) connects to a publisher
@@ -36,38 +37,24 @@ export interface Frame {
   readonly payload: Buffer
 }
 
-/** The bytes that may wait for a process that does not read. Beyond them it is cut off. */
-const MAX_WAITING_BYTES = 32 * 1024 * 1024
 /** Length of the frame (4 bytes), its type (1), length of the topic (2). */
 const HEADER_BYTES = 7
 const MAX_FRAME_BYTES = 2 * 1024 * 1024
+const EMPTY: Uint8Array = new Uint8Array(0)
 
-export function encodeFrame (type: FrameType, topic = '', payload = NOTHING): Buffer {
+/** Encodes a frame. The payload is copied. */
+export function encodeFrame (type: FrameType, topic = '', payload = EMPTY): Buffer {
   const topicBytes = Buffer.byteLength(topic)
-  const bytes = Buffer.allocUnsafe(HEADER_BYTES + topicBytes + payload.length)
+  const length = HEADER_BYTES + topicBytes + payload.length
+  // `FrameWriter` retains a large frame, which must therefore not pin the buffer pool.
+  const isLarge = length >= LARGE_FRAME_BYTES
+  const bytes = isLarge ? Buffer.allocUnsafeSlow(length) : Buffer.allocUnsafe(length)
   bytes.writeUInt32LE(bytes.length)
   bytes[4] = type
   bytes.writeUInt16LE(topicBytes, 5)
   bytes.write(topic, HEADER_BYTES)
   bytes.set(payload, HEADER_BYTES + topicBytes)
   return bytes
-}
-
-const NOTHING: Uint8Array = new Uint8Array(0)
-
-/**
- * Sends a frame, together with the others of this tick. Returns false when the other process reads
- * more slowly than this one writes.
- */
-export function writeFrame (socket: Socket, bytes: Buffer): boolean {
-  if (!socket.writable) return true
-  if (socket.writableCorked === 0) {
-    socket.cork()
-    process.nextTick(() => socket.uncork())
-  }
-  const isFree = socket.write(bytes)
-  if (socket.writableLength > MAX_WAITING_BYTES) socket.destroy()
-  return isFree
 }
 
 /**

@@ -1,0 +1,90 @@
+type SqliteValue = string | number | Uint8Array
+
+/** The result of `run`. */
+export interface SqliteResult { readonly changes: number | bigint }
+
+export interface SqliteStatement {
+  run (...values: SqliteValue[]): unknown
+  get (...values: SqliteValue[]): unknown
+  iterate (...values: SqliteValue[]): Iterable<unknown>
+}
+
+/** The methods that `node:sqlite`, `better-sqlite3` and `bun:sqlite` have in common. */
+export interface SqliteDatabase {
+  exec (sql: string): unknown
+  prepare (sql: string): SqliteStatement
+  close (): unknown
+}
+
+export type SqliteClass = new (path: string) => SqliteDatabase
+
+/** Prepared statements, under the names of their SQL texts. */
+export type Prepared<Texts> = Readonly<Record<keyof Texts, SqliteStatement>>
+
+/** https://sqlite.org/rescode.html */
+const RESULT_CODES = { BUSY: 5, CORRUPT: 11, FULL: 13, NOTADB: 26, IOERR_SHORT_READ: 522 }
+
+/** Prepared in advance, which takes a third less time than `exec`. */
+export const TRANSACTION = {
+  read: 'BEGIN',
+  write: 'BEGIN IMMEDIATE',
+  exclusive: 'BEGIN EXCLUSIVE',
+  commit: 'COMMIT',
+  rollback: 'ROLLBACK'
+} as const
+
+export function openDatabase (path: string, Database: SqliteClass): SqliteDatabase {
+  const database = new Database(path)
+  // Waiting for a lock inside SQLite would block the event loop.
+  database.exec('PRAGMA busy_timeout = 0')
+  return database
+}
+
+/** Prepares statements. Their `get` returns undefined for a missing row with every driver. */
+export function prepareAll<Texts extends Readonly<Record<string, string>>> (
+  database: SqliteDatabase, texts: Texts
+): Prepared<Texts> {
+  const entries = Object.entries(texts).map(([name, text]): [string, SqliteStatement] => {
+    const statement = database.prepare(text)
+    return [name, {
+      run: (...values) => statement.run(...values),
+      // `bun:sqlite` returns null.
+      get: (...values) => statement.get(...values) ?? undefined,
+      iterate: (...values) => statement.iterate(...values)
+    }]
+  })
+  return Object.fromEntries(entries) as Prepared<Texts>
+}
+
+/** Runs a task in a transaction, and rolls back if it throws. */
+export function transact<T> (
+  transaction: Prepared<typeof TRANSACTION>, kind: 'read' | 'write' | 'exclusive', task: () => T
+): T {
+  transaction[kind].run()
+  try {
+    const result = task()
+    transaction.commit.run()
+    return result
+  } catch (error) {
+    try {
+      transaction.rollback.run()
+    } catch {
+      // After some errors, such as a full disk, SQLite has already rolled back.
+    }
+    throw error
+  }
+}
+
+/** Runs a pragma, and returns the first column of its result. */
+export function readPragma (database: SqliteDatabase, pragma: string): number {
+  const row = database.prepare(`PRAGMA ${pragma}`).get() as object
+  return Number(Object.values(row)[0])
+}
+
+/** `node:sqlite` reports SQLite's result code as a number, and the other drivers by its name. */
+export function hasCode (error: unknown, name: keyof typeof RESULT_CODES): boolean {
+  const { errcode, code } = Object(error) as { errcode?: number, code?: unknown }
+  if (errcode === undefined) return String(code).startsWith(`SQLITE_${name}`)
+  // The low byte of an extended code is its primary code.
+  return errcode === RESULT_CODES[name] || (errcode & 0xff) === RESULT_CODES[name]
+}
