@@ -86,8 +86,6 @@ const ACCEPTED_CYCLES: readonly string[][] = [
   ['asyncapi/channel', 'asyncapi/messages'],
   // Three views of one connection. Interfaces between them would repeat about 20 members each.
   ['connection/connection', 'connection/context', 'connection/termination'],
-  ['engines/local/database', 'engines/local/queries'],
-  ['engines/nats-echo', 'engines/nats-engine'],
   ['plugin/route', 'plugin/route-context'],
   ['telemetry/connection-log', 'telemetry/telemetry'],
   ['upgrade/upgrade', 'upgrade/waiting-sockets']

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { EventEmitter, once } from 'node:events'
 import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises'
-import type { NatsConnection, NatsSubscription } from './nats-engine.ts'
+import type { NatsConnection, NatsSubscription } from './nats-connection.ts'
 
 /** How long to wait for the echo from another server. */
 const ECHO_TIMEOUT_MS = 1_000
