@@ -23,7 +23,7 @@ const ELSEWHERE = new Map([
   ['docs/guides/message-history.md 1', 'docs/readme.test.ts runs it; it has no types'],
   ['README.md 2', 'docs/readme.test.ts runs it'],
   ['docs/deployment/multiple-processes.md 2', 'engines/local-log.test.ts; Node 20 has no such types'],
-  ['docs/deployment/observability.md 4', 'telemetry/opentelemetry.test.ts runs it; channels need annotations']
+  ['docs/deployment/observability.md 3', 'telemetry/opentelemetry.test.ts runs it; channels need annotations']
 ])
 /** The languages of blocks without code of this library. */
 const OTHER_LANGUAGES = ['', 'html', 'json', 'nginx', 'promql', 'sh', 'text', 'yaml']

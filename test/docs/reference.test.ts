@@ -156,7 +156,7 @@ void t.test('the table of promises names tests that exist', async (t) => {
 })
 
 void t.test('docs/deployment/security.md has the first figures of test/hostile/results.md', async (t) => {
-  const rows = tableUnder('Tested against', readPage('docs/deployment/security.md'))
+  const rows = tableUnder('Test results', readPage('docs/deployment/security.md'))
   const measured = firstTable(readPage('test/hostile/results.md'))
   t.ok(rows.length > 6)
   for (const row of rows) t.strictSame(row, measured.find(([name]) => name === row[0]))
@@ -167,10 +167,9 @@ void t.test('each log line has one row, and its text is in src/', async (t) => {
     .filter((name) => String(name).endsWith('.ts'))
     .map((name) => readPage(join('src', String(name))).replace(/' \+\n\s*'/g, ''))
     .join('\n')
-  const lines = [
-    ...tableUnder('Log lines', readPage('docs/deployment/observability.md')).map(([, line = '']) => line),
-    ...tableUnder('What to watch', readPage('docs/deployment/redis-and-nats.md')).map(([line = '']) => line)
-  ]
+  const rows = readPage('docs/reference/log-messages.md')
+    .matchAll(/^\| (.+?) \| (?:debug|info|warn|error)/gm)
+  const lines = [...rows].map(([, message = '']) => message)
   t.ok(lines.length > 20)
   t.equal(new Set(lines).size, lines.length)
   for (const line of lines) t.ok(source.includes(line.replace(/^… ?|: …$/g, '')), line)
@@ -229,9 +228,8 @@ void t.test('docs/deployment/observability.md has each channel, and no other', (
 })
 
 void t.test('docs/deployment/observability.md has each field, and no other', (t) => {
-  const table = OBSERVING.slice(OBSERVING.indexOf('## One log line'))
-  const rows = [...table.matchAll(/^\| (`\w+`(?:, `\w+`)*) \|/gm)]
-    .flatMap(([, names = '']) => names.replaceAll('`', '').split(', '))
+  const rows = tableUnder('Connection log', OBSERVING)
+    .flatMap(([names = '']) => names.replaceAll('`', '').split(', '))
   t.strictSame(rows, CONNECTION_LOG_FIELDS)
   t.end()
 })

@@ -192,7 +192,7 @@ void t.test('counts a broadcast once per recipient', async (t) => {
 void t.test('docs/deployment/observability.md has each field', async (t) => {
   const { stats, route } = read(await startRoute(t, {}))
   const page = readPage('docs/deployment/observability.md')
-  const table = /^## Counts[^]*?^## Metrics/m.exec(page)?.[0] ?? ''
+  const table = /^## Stats[^]*?^## /m.exec(page)?.[0] ?? ''
   const fields = [...Object.keys(stats()), ...Object.keys(route())]
   t.ok(fields.length > 20)
   const isDocumented = (name: string): boolean =>
