@@ -1,3 +1,4 @@
+import type { Position } from '../../wire/position.ts'
 import type { Followed, KeptTopic, Topic } from './topic.ts'
 
 /** The options of `ws.follow`. */
@@ -82,6 +83,26 @@ export interface TopicContext<in Send, in Info> {
    * ws.broadcast(`room ${state.room}`, { event: 'typing', user: state.user })
    */
   readonly broadcast: <Message>(topic: string | Topic<Message>, message: NoInfer<Message>) => void
+  /**
+   * Adds a message to a kept topic and sends it to all followers, including this connection.
+   * Resolves with its position once the history has stored it.
+   *
+   * The result of the running callback waits for that even without `await`, so a reply never
+   * acknowledges a message that is not stored. If the broker has not confirmed it within 5 seconds,
+   * the promise rejects and the connection closes with 1013; a client then resends its `retry`
+   * requests in order.
+   *
+   * @throws FST_WEBSOCK_KEPT_TOPIC for a topic without `keep`, FST_WEBSOCK_NO_HISTORY on an engine
+   * without history (NATS), or FST_WEBSOCK_UNSENDABLE.
+   * @example
+   * async say ({ text, ref }, { user, roomId }, ws) {
+   *   await ws.append(room(roomId), { event: 'said', user, text }, { id: [user, ref] })
+   *   return ws.reply()
+   * }
+   */
+  readonly append: <Message>(
+    topic: KeptTopic<Message>, message: NoInfer<Message>, options: AppendOptions
+  ) => Promise<Position>
   /**
    * Posts an info to `handleInfo` of all other subscribers of a topic, on every node. To include
    * this connection, call `app.websock.publish`.

@@ -1,7 +1,7 @@
 import type { RequestRef } from '../../../wire/reply.ts'
 import { FST_WEBSOCK_TOO_MANY_JOINS } from '../../errors.ts'
 import { tagOf } from './protocol.ts'
-import type { Join } from './scope.ts'
+import type { Join, Scope } from './scope.ts'
 
 /**
  * How many joins of one connection can follow the same kept topic. Each gets its own frames, so
@@ -29,19 +29,21 @@ export class Joins {
   delete (join: Join): void {
     this.#joins.delete(keyOf(join))
   }
+}
 
-  /**
-   * Returns an unused `$topic` for a join that follows a kept topic: the topic's tag and the lowest
-   * free copy number. Most joins get copy 0, so all connections can share the frames.
-   */
-  findFreeTag (topic: string): string {
-    const used = new Set(Array.from(this.#joins.values(), ({ cursorTag }) => cursorTag))
-    const tag = tagOf(topic)
-    for (let copy = 0; copy < MAX_COPIES; copy++) {
-      if (!used.has(`${tag}.${copy}`)) return `${tag}.${copy}`
-    }
-    throw new FST_WEBSOCK_TOO_MANY_JOINS(MAX_COPIES, 'joins of the same kept topic')
+/**
+ * Returns an unused `$topic` for a join that follows a kept topic: the topic's tag and the lowest
+ * free copy number. Most joins get copy 0, so all connections can share the frames.
+ *
+ * @param followers The connection's scopes that already follow the topic.
+ */
+export function findFreeTag (topic: string, followers: Iterable<Scope>): string {
+  const used = new Set(Array.from(followers, (scope) => scope.type === 'join' && scope.cursorTag))
+  const tag = tagOf(topic)
+  for (let copy = 0; copy < MAX_COPIES; copy++) {
+    if (!used.has(`${tag}.${copy}`)) return `${tag}.${copy}`
   }
+  throw new FST_WEBSOCK_TOO_MANY_JOINS(MAX_COPIES, 'joins of the same kept topic')
 }
 
 function keyOf (join: Join): string | Join {

@@ -8,7 +8,7 @@ import type { ConnectionCore } from '../core.ts'
 import type { Tasks } from '../tasks.ts'
 import { describeFailure, genericProblem, problemOf } from './problem.ts'
 import type { RequestHeader, RunningRequest } from './protocol.ts'
-import { Join, Scope } from './scope.ts'
+import { Join, type Scope } from './scope.ts'
 import type { ScopedMembership } from './scoped-membership.ts'
 
 export interface RequestOwner extends ConnectionCore {
@@ -32,7 +32,7 @@ export class Request implements RunningRequest {
     this.header = header
     this.#connection = connection
     this.#membership = membership
-    this.#scope = header.isJoin ? new Join(header.ref) : new Scope()
+    this.#scope = header.isJoin ? new Join(header.ref) : { type: 'request' }
   }
 
   /** Call it before the first callback. Throws FST_WEBSOCK_TOO_MANY_JOINS. */
@@ -75,7 +75,8 @@ export class Request implements RunningRequest {
     }
     const join = this.#scope instanceof Join ? this.#scope : undefined
     if (join?.failure !== undefined) throw join.failure
-    const frame = this.#membership.encoder.result(kind, ref, value, join?.describe())
+    const joined = join && this.#membership.describe(join)
+    const frame = this.#membership.encoder.result(kind, ref, value, joined)
     this.#membership.commit(this.#scope)
     return frame
   }

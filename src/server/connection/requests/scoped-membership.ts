@@ -1,4 +1,6 @@
 import type { OutgoingFrame } from '../../../wire/frame.ts'
+import type { JoinFields } from '../../../wire/join.ts'
+import type { Position } from '../../../wire/position.ts'
 import type { RequestRef } from '../../../wire/reply.ts'
 import {
   FST_WEBSOCK_HISTORY_UNAVAILABLE,
@@ -7,18 +9,33 @@ import {
   FST_WEBSOCK_TOO_MANY_JOINS,
   FST_WEBSOCK_UNSUBSCRIBED
 } from '../../errors.ts'
+import type { AppendOptions } from '../../handler/topic-context.ts'
 import type { Followed, KeptTopic } from '../../handler/topic.ts'
 import { Membership, type MembershipOwner } from '../membership.ts'
 import type { Cursor } from '../route-context.ts'
-import { Joins } from './joins.ts'
+import { Holdings } from './holdings.ts'
+import { findFreeTag, Joins } from './joins.ts'
 import { problemOf } from './problem.ts'
-import type { ReplyEncoder } from './protocol.ts'
-import { entryIdOf, Join, Scope, type TrackedEntry } from './scope.ts'
+import { tagOf, type ReplyEncoder } from './protocol.ts'
+import type { Join, Scope } from './scope.ts'
 
 export interface ScopedMembershipOwner extends MembershipOwner {
   closeSlowPeer (bufferedBytes: number): void
   report (error: unknown, callback: string): void
 }
+
+/** One call of `ws.track`, with what is needed to repeat it. */
+interface TrackedEntry {
+  readonly topic: string
+  readonly key: string
+  /** The meta as JSON, so that the handler's later mutations do not change it. */
+  readonly metaJson: string | undefined
+  /** Increases with each call on the connection. The highest one's meta is the visible one. */
+  readonly version: number
+}
+
+/** Owns what was added outside of requests, and what successful requests have added. */
+const CONNECTION: Scope = { type: 'connection' }
 
 /** Creates the kind of membership that the connection's route needs. */
 export function createMembership (connection: ScopedMembershipOwner): Membership {
@@ -37,13 +54,15 @@ export class ScopedMembership extends Membership<ScopedMembershipOwner> {
   readonly encoder: ReplyEncoder
   /** Resolves when all calls of `ws.append` so far have settled. */
   appendsSettled: Promise<unknown> | undefined
-  /** The connection's own scope: what was added outside of requests, or by successful ones. */
-  readonly #own = new Scope()
-  /** Every scope that holds something, and `#own`. */
-  readonly #scopes = new Set<Scope>([this.#own])
+  /** By topic. */
+  readonly #subscriptions = new Holdings<true>()
+  /** By the name of the kept topic. */
+  readonly #cursors = new Holdings<Cursor>()
+  /** By `entryIdOf`. */
+  readonly #entries = new Holdings<TrackedEntry>()
   readonly #joins = new Joins()
-  /** The scope of the request whose guard or callback is running. */
-  #running: Scope | undefined
+  /** The owner of whatever is added now: the running request or join, or else the connection. */
+  #current = CONNECTION
   #trackCalls = 0
 
   constructor (connection: ScopedMembershipOwner, encoder: ReplyEncoder) {
@@ -58,44 +77,54 @@ export class ScopedMembership extends Membership<ScopedMembershipOwner> {
    * with the same ref. Throws FST_WEBSOCK_TOO_MANY_JOINS.
    */
   begin (scope: Scope): void {
-    if (scope instanceof Join) {
+    if (scope.type === 'join') {
       this.leave(scope.ref)
       this.#joins.add(scope, this.connection.limits.maxSubscriptions)
     }
-    this.#running = scope
+    this.#current = scope
   }
 
   /** Stops attributing to this scope, because its callback has returned without failing. */
   detach (scope: Scope): void {
-    if (this.#running !== scope) return
-    this.#running = undefined
-    if (scope instanceof Join) return
-    for (const [topic, cursor] of [...scope.cursors]) {
+    if (this.#current !== scope) return
+    this.#current = CONNECTION
+    if (scope.type === 'join') return
+    for (const [topic, cursor] of this.#cursors.takeFrom(scope)) {
       // The connection stays entitled to a topic that it already followed, even if a task fails.
-      const owner = this.#own.cursors.has(topic) ? this.#own : scope
-      scope.cursors.delete(topic)
+      const owner = this.#cursors.holdersOf(topic).has(CONNECTION) ? CONNECTION : scope
       this.#endCursors(topic)
-      this.#register(owner).cursors.set(topic, cursor)
+      this.#cursors.set(owner, topic, cursor)
     }
   }
 
   /** Ends a successful request. What it added passes to the connection; a join keeps its own. */
   commit (scope: Scope): void {
     this.detach(scope)
-    if (scope instanceof Join || !this.#scopes.delete(scope)) return
-    const own = this.#own
-    for (const topic of scope.topics) own.topics.add(topic)
-    for (const [topic, cursor] of scope.cursors) own.cursors.set(topic, cursor)
-    for (const [id, entry] of scope.entries) {
-      if (entry.version > (own.entries.get(id)?.version ?? 0)) own.entries.set(id, entry)
+    if (scope.type === 'join') return
+    for (const [topic] of this.#subscriptions.takeFrom(scope)) {
+      this.#subscriptions.set(CONNECTION, topic, true)
+    }
+    for (const [topic, cursor] of this.#cursors.takeFrom(scope)) {
+      this.#cursors.set(CONNECTION, topic, cursor)
+    }
+    for (const [id, entry] of this.#entries.takeFrom(scope)) {
+      const { version = 0 } = this.#entries.holdersOf(id).get(CONNECTION) ?? {}
+      if (entry.version > version) this.#entries.set(CONNECTION, id, entry)
     }
   }
 
   /** Ends a failed request or a join, and removes whatever no other scope holds. */
   rollBack (scope: Scope): void {
-    if (this.#running === scope) this.#running = undefined
-    if (scope instanceof Join) this.#joins.delete(scope)
+    if (this.#current === scope) this.#current = CONNECTION
+    if (scope.type === 'join') this.#joins.delete(scope)
     this.#release(scope)
+  }
+
+  /** Returns the fields of a join's reply. */
+  describe (join: Join): JoinFields {
+    const topics = Array.from(this.#subscriptions.keysOf(join), tagOf)
+    if (join.cursorTag !== undefined) topics.push(join.cursorTag)
+    return { topics, recovered: join.followed.recovered, position: join.followed.position }
   }
 
   /** Handles `{ $leave: ref }`. An unknown ref is ignored: the join may have failed meanwhile. */
@@ -105,17 +134,13 @@ export class ScopedMembership extends Membership<ScopedMembershipOwner> {
   }
 
   #release (scope: Scope): void {
-    if (!this.#scopes.delete(scope)) return
-    for (const cursor of scope.cursors.values()) cursor.end()
-    for (const topic of scope.topics) {
-      if (this.#scopesWhere(({ topics }) => topics.has(topic)).length > 0) continue
+    for (const [, cursor] of this.#cursors.takeFrom(scope)) cursor.end()
+    for (const [topic] of this.#subscriptions.takeFrom(scope)) {
+      if (this.#subscriptions.holdersOf(topic).size > 0) continue
       super.unsubscribe(topic)
       this.#discardQueued(topic)
     }
-    for (const [id, entry] of scope.entries) this.#releaseEntry(id, entry)
-    scope.cursors.clear()
-    scope.topics.clear()
-    scope.entries.clear()
+    for (const [id, entry] of this.#entries.takeFrom(scope)) this.#releaseEntry(id, entry)
   }
 
   /** Discards the broadcasts, infos and presence diff of a topic that are still queued. */
@@ -127,9 +152,10 @@ export class ScopedMembership extends Membership<ScopedMembershipOwner> {
 
   /** Removes a presence entry, or restores the meta of the scope that tracked it before. */
   #releaseEntry (id: string, released: TrackedEntry): void {
-    const [newest] = [...this.#scopes]
-      .flatMap(({ entries }) => entries.get(id) ?? [])
-      .sort((a, b) => b.version - a.version)
+    let newest: TrackedEntry | undefined
+    for (const entry of this.#entries.holdersOf(id).values()) {
+      if (entry.version > (newest?.version ?? 0)) newest = entry
+    }
     if (newest === undefined) return super.untrack(released.topic, released.key)
     const { topic, key, metaJson, version } = newest
     if (version > released.version || metaJson === released.metaJson) return
@@ -145,7 +171,7 @@ export class ScopedMembership extends Membership<ScopedMembershipOwner> {
   /** Ends a join from the server's side, and tells the client. */
   #revoke (join: Join): void {
     const error = new FST_WEBSOCK_UNSUBSCRIBED()
-    if (join === this.#running) {
+    if (join === this.#current) {
       // The client has no reply yet, so this error becomes the reply.
       join.failure ??= error
       this.#release(join)
@@ -173,44 +199,50 @@ export class ScopedMembership extends Membership<ScopedMembershipOwner> {
       super.subscribe(topic)
     } catch (error) {
       const isLimit = error instanceof FST_WEBSOCK_LIMIT_REACHED
-      if (!isLimit || !(this.#running instanceof Join)) throw error
+      if (!isLimit || this.#current.type !== 'join') throw error
       // That error is a 500, which the client would retry forever.
       const max = this.connection.limits.maxSubscriptions
       throw new FST_WEBSOCK_TOO_MANY_JOINS(max, 'subscriptions (`maxSubscriptions`)')
     }
-    this.#current.topics.add(topic)
+    this.#subscriptions.set(this.#current, topic, true)
   }
 
   override unsubscribe (topic: string): void {
-    const holders = this.#scopesWhere(({ topics }) => topics.has(topic))
-    for (const scope of holders) scope.topics.delete(topic)
+    const holders = this.#subscriptions.takeKey(topic)
     super.unsubscribe(topic)
     // What arrived through the connection's own subscription is still delivered, as on any route.
-    if (holders.length > 0 && !holders.includes(this.#own)) this.#discardQueued(topic)
-    for (const scope of holders) if (scope instanceof Join) this.#revoke(scope)
+    if (holders.length > 0 && !holders.includes(CONNECTION)) this.#discardQueued(topic)
+    for (const scope of holders) if (scope.type === 'join') this.#revoke(scope)
   }
 
   override track (topic: string, key: string, meta: unknown): void {
     super.track(topic, key, meta)
     const entry = { topic, key, metaJson: JSON.stringify(meta), version: ++this.#trackCalls }
-    this.#current.entries.set(entryIdOf(topic, key), entry)
+    this.#entries.set(this.#current, entryIdOf(topic, key), entry)
   }
 
   override untrack (topic: string, key: string): void {
     super.untrack(topic, key)
-    const id = entryIdOf(topic, key)
-    for (const { entries } of this.#scopes) entries.delete(id)
+    this.#entries.takeKey(entryIdOf(topic, key))
   }
 
   override unfollow (topic: string): void {
     this.#endCursors(topic)
-    for (const scope of this.#scopesWhere(({ cursors }) => cursors.has(topic))) {
-      if (scope instanceof Join) this.#revoke(scope)
+    for (const scope of [...this.#cursors.holdersOf(topic).keys()]) {
+      if (scope.type === 'join') this.#revoke(scope)
     }
   }
 
+  override append (topic: KeptTopic, message: unknown, id: AppendOptions['id']): Promise<Position> {
+    const appended = super.append(topic, message, id)
+    this.appendsSettled = Promise.allSettled([this.appendsSettled, appended]).then(() => {})
+    return appended
+  }
+
   override end (): void {
-    for (const { cursors } of this.#scopes) for (const cursor of cursors.values()) cursor.end()
+    for (const scope of [...this.#cursors.scopes]) {
+      for (const [, cursor] of this.#cursors.takeFrom(scope)) cursor.end()
+    }
   }
 
   // ── cursors
@@ -218,15 +250,14 @@ export class ScopedMembership extends Membership<ScopedMembershipOwner> {
   protected override addCursor (topic: KeptTopic): Cursor {
     const scope = this.#current
     const { name } = topic
-    if (scope instanceof Join) return this.#addJoinCursor(topic, scope)
-    if (!scope.cursors.has(name) && !this.#own.cursors.has(name)) {
-      this.checkCursorLimit([...this.#scopes].reduce((sum, { cursors }) => sum + cursors.size, 0))
-    }
+    if (scope.type === 'join') return this.#addJoinCursor(topic, scope)
+    const followers = this.#cursors.holdersOf(name)
+    if (followers.size === 0) this.checkCursorLimit(this.#cursors.size)
     const cursor = this.connection.route.topics.follow(topic, this.connection)
-    // A request replaces an earlier cursor only when it has succeeded: see `detach`.
-    if (scope === this.#own) this.#endCursors(name)
-    else scope.cursors.get(name)?.end()
-    scope.cursors.set(name, cursor)
+    // A request replaces the connection's cursor only when it has succeeded: see `detach`.
+    if (scope === CONNECTION) this.#endCursors(name)
+    else followers.get(scope)?.end()
+    this.#cursors.set(scope, name, cursor)
     return cursor
   }
 
@@ -235,17 +266,17 @@ export class ScopedMembership extends Membership<ScopedMembershipOwner> {
       throw new FST_WEBSOCK_KEPT_TOPIC(topic.name, 'cannot be followed by a join that already ' +
         'follows a kept topic, because a join has one position: declare a second join for it')
     }
-    const tag = this.#joins.findFreeTag(topic.name)
+    const tag = findFreeTag(topic.name, this.#cursors.holdersOf(topic.name).keys())
     const cursor = this.connection.route.topics.follow(topic, this.connection, tag)
     join.cursorTag = tag
-    join.cursors.set(topic.name, cursor)
+    this.#cursors.set(join, topic.name, cursor)
     return cursor
   }
 
   /** In a join, an outage fails only that join, and its reply waits for the position. */
   protected override awaitPosition (topic: string, found: Promise<Followed>): Promise<Followed> {
-    const join = this.#running
-    if (!(join instanceof Join)) return super.awaitPosition(topic, found)
+    const join = this.#current
+    if (join.type !== 'join') return super.awaitPosition(topic, found)
     const followed = found.then((result) => {
       join.followed = result
       return result
@@ -259,24 +290,14 @@ export class ScopedMembership extends Membership<ScopedMembershipOwner> {
 
   /** Ends the cursors of a topic, except those of joins, which are independent of each other. */
   #endCursors (topic: string): void {
-    for (const scope of this.#scopes) {
-      if (scope instanceof Join) continue
-      scope.cursors.get(topic)?.end()
-      scope.cursors.delete(topic)
+    for (const [scope, cursor] of [...this.#cursors.holdersOf(topic)]) {
+      if (scope.type === 'join') continue
+      cursor.end()
+      this.#cursors.delete(scope, topic)
     }
   }
+}
 
-  // ── finding scopes
-
-  /** The scope that owns what is added now. */
-  get #current (): Scope { return this.#register(this.#running ?? this.#own) }
-
-  #register (scope: Scope): Scope {
-    this.#scopes.add(scope)
-    return scope
-  }
-
-  #scopesWhere (matches: (scope: Scope) => boolean): Scope[] {
-    return [...this.#scopes].filter(matches)
-  }
+function entryIdOf (topic: string, key: string): string {
+  return JSON.stringify([topic, key])
 }
