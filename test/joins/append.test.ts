@@ -1,0 +1,103 @@
+import t from 'tap'
+import type { Engine, EngineLog } from '../../src/index.ts'
+import { MemoryNetwork } from '../../src/testing/engines/index.ts'
+import { startRoute, type Teardown } from '../helpers/server.ts'
+import { connect } from '../helpers/client.ts'
+import { gate, turns, until } from '../helpers/until.ts'
+import { HIDDEN } from '../requests/helpers.ts'
+import { APPENDERS, lines, open, startRooms, textsFor } from './helpers.ts'
+
+/** Returns an engine that stores a message only after `confirm` has been called. */
+function createSlowEngine () {
+  const { opened, open: confirm } = gate()
+  const inner = new MemoryNetwork({ log: true }).createEngine()
+  const log = inner.log as Required<EngineLog>
+  const seen = { appends: 0 }
+  const appendOnce: EngineLog['appendOnce'] = async (...args) => {
+    seen.appends++
+    await opened
+    return log.appendOnce(...args)
+  }
+  const engine: Engine = { ...inner, log: { ...log, appendOnce } }
+  return { engine, confirm, isAppending: () => seen.appends > 0 }
+}
+
+async function startSlow (t: Teardown) {
+  const slow = createSlowEngine()
+  const rooms = await startRooms(t, { requests: APPENDERS }, { websock: { engine: slow.engine } })
+  await rooms.websock.engineReady()
+  return { ...slow, ...rooms }
+}
+
+void t.test('sends the message to the appending connection too, with its position', async (t) => {
+  const { peer } = await startRooms(t, {
+    requests: {
+      say: async (_message, _state, ws) => ws.reply(await ws.append(lines('a'), {}, { id: '1' }))
+    }
+  })
+  const { topics } = await open(peer, 'a')
+  peer.send({ event: 'say', ref: 1 })
+  const messages = await peer.rest()
+  const { result: position } = messages.find(({ $reply }) => $reply === 1)
+  t.strictSame(messages.filter(({ $topic }) => $topic), [{ position, $topic: topics[1] }])
+})
+
+void t.test('deduplicates by id', async (t) => {
+  const { peer } = await startRooms(t, { requests: APPENDERS })
+  const joined = await open(peer, 'a')
+  for (const ref of [1, 1, 2]) peer.send({ event: 'awaiting', text: `line ${ref}`, ref })
+  t.strictSame(textsFor(joined, await peer.rest()), ['line 1', 'line 2'])
+})
+
+for (const event of Object.keys(APPENDERS)) {
+  void t.test(`${event}: the reply waits until the message is stored`, async (t) => {
+    const { peer, confirm, isAppending } = await startSlow(t)
+    peer.send({ event, text: 'hi', ref: 1 })
+    await until(isAppending)
+    await turns()
+    t.strictSame(peer.client.received, [])
+    confirm()
+    t.strictSame(await peer.next(), { $reply: 1, result: null })
+  })
+}
+
+void t.test('inside ws.replyLater it does not block other requests', async (t) => {
+  const { peer, confirm } = await startSlow(t)
+  peer.send({ event: 'later', text: 'hi', ref: 1 })
+  t.strictSame(await peer.rest(), [])
+  confirm()
+  t.equal((await peer.next()).$reply, 1)
+})
+
+void t.test('delays the result, but not ws.send, on a route without replies', async (t) => {
+  const { engine, confirm, isAppending } = createSlowEngine()
+  const server = await startRoute(t, {
+    handleIn (_message, _state, ws) {
+      void ws.append(lines('a'), { text: 'hi' }, { id: '1' })
+      ws.send('sent')
+      return ws.push('stored')
+    }
+  }, {}, { websock: { engine } })
+  const client = await connect(t, server.url('/'))
+  t.equal(await client.ask('go'), 'sent')
+  await until(isAppending)
+  await turns()
+  t.strictSame(client.received, ['sent'])
+  confirm()
+  t.equal(await client.next(), 'stored')
+})
+
+void t.test('throws a coded error on an engine without history', async (t) => {
+  const engine = new MemoryNetwork().createEngine()
+  const { peer, logs } = await startRooms(t, { requests: APPENDERS }, { websock: { engine } })
+  t.strictSame(await peer.ask({ event: 'hasty', text: 'hi', ref: 1 }), { $reply: 1, error: HIDDEN })
+  t.equal(logs.at(-1)?.err?.code, 'FST_WEBSOCK_NO_HISTORY')
+})
+
+void t.test('throws for a topic without keep', async (t) => {
+  const { peer, logs } = await startRooms(t, {
+    requests: { say: (_message, _state, ws) => ws.reply(ws.append('plain', {}, { id: '1' })) }
+  })
+  t.strictSame((await peer.ask({ event: 'say', ref: 1 })).error, HIDDEN)
+  t.match(logs[0]?.err, { code: 'FST_WEBSOCK_KEPT_TOPIC', message: /create it with/ })
+})

@@ -1,0 +1,111 @@
+import { createClient } from 'redis'
+import t from 'tap'
+import { natsEngine } from '../../src/engines/nats-engine.ts'
+import { redisEngine } from '../../src/engines/redis-engine.ts'
+import { startNats, startRedis } from '../helpers/brokers.ts'
+import { skipWithout } from '../helpers/browser.ts'
+import { openNats } from '../helpers/engines.ts'
+import { startProxy } from '../helpers/proxy.ts'
+import type { Teardown } from '../helpers/server.ts'
+import { turns, until, watchProcess } from '../helpers/until.ts'
+import { connectPeer, statusError } from '../requests/helpers.ts'
+import {
+  APPENDERS, countHeld, lines, open, startRooms, textsFor, type RoomsSpec
+} from './helpers.ts'
+
+const withRedis = { skip: skipWithout('redis-server') }
+const UNAVAILABLE = { statusCode: 503, code: 'SERVICE_UNAVAILABLE', message: 'Service Unavailable' }
+
+/** Starts rooms on a Redis that the test can disconnect. */
+async function startOnRedis (t: Teardown, spec: RoomsSpec) {
+  const redis = await startRedis(t)
+  const proxy = await startProxy(t, redis.port)
+  const client = createClient({ url: `redis://127.0.0.1:${proxy.port}` }).on('error', () => {})
+  const rooms = await startRooms(t, spec, { websock: { engine: redisEngine(client) } })
+  await rooms.websock.engineReady()
+  return {
+    ...rooms,
+    async goDown () {
+      proxy.disconnect()
+      await until(() => !rooms.websock.ready())
+    },
+    async goUp () {
+      proxy.reconnect()
+      await rooms.websock.engineReady()
+    }
+  }
+}
+
+void t.test('during an outage only the new join fails, with 503', withRedis, async (t) => {
+  const { peer, websock, logs, goDown, goUp } = await startOnRedis(t, {
+    handler: { mapError: () => statusError(400) }
+  })
+  const first = await open(peer, 'a')
+  await goDown()
+  t.strictSame(await open(peer, 'b'), { $reply: 'b', error: UNAVAILABLE })
+  t.strictSame(countHeld(websock), [1, 1, 1])
+  await goUp()
+  const second = await open(peer, 'b')
+  for (const text of 'ab') await websock.broadcast(lines(text), { text })
+  const messages = await peer.take(2)
+  t.strictSame([textsFor(first, messages), textsFor(second, messages)], [['a'], ['b']])
+  t.strictSame(logs.filter(({ msg }) => msg === 'a websocket callback failed'), [])
+})
+
+void t.test('a join that catches the outage still fails with 503', withRedis, async (t) => {
+  const { peer, goDown } = await startOnRedis(t, {
+    joins: {
+      async careful (_message, _state, ws) {
+        await ws.follow(lines('a')).catch(() => {})
+        return ws.reply(null, 'joined')
+      }
+    }
+  })
+  await goDown()
+  t.strictSame(await peer.ask({ event: 'careful', ref: 1 }), { $reply: 1, error: UNAVAILABLE })
+  t.equal(await peer.state(), null)
+})
+
+void t.test('an unconfirmed ws.append closes with 1013 and no reply', withRedis, async (t) => {
+  const unhandled = watchProcess(t, 'unhandledRejection')
+  const { server, logs, goDown } = await startOnRedis(t, { requests: APPENDERS })
+  await goDown()
+  await Promise.all(Object.keys(APPENDERS).map(async (event) => {
+    const peer = await connectPeer(t, server)
+    for (const text of '12') peer.send({ event, text, ref: event + text })
+    t.strictSame(await peer.client.closed, { code: 1013, reason: 'broker away' }, event)
+    t.strictSame(peer.client.received, [], event)
+  }))
+  await turns()
+  t.strictSame(unhandled, [])
+  t.strictSame(logs.filter(({ msg }) => msg === 'a websocket callback failed'), [])
+})
+
+void t.test('ws.append outlasts a short outage', withRedis, async (t) => {
+  const { peer, goDown, goUp } = await startOnRedis(t, { requests: APPENDERS })
+  const joined = await open(peer, 'a')
+  await goDown()
+  for (const text of '123') peer.send({ event: 'hasty', text, ref: text })
+  await turns()
+  await goUp()
+  const messages = await peer.take(6)
+  t.strictSame(messages.flatMap(({ $reply }) => $reply ?? []), [...'123'])
+  t.strictSame(textsFor(joined, messages), [...'123'])
+})
+
+void t.test('on NATS, joins deliver live messages and ws.append throws', {
+  skip: skipWithout('nats-server')
+}, async (t) => {
+  const nats = await startNats(t)
+  const engine = natsEngine(await openNats(t, nats.port))
+  const { peer, websock, logs } = await startRooms(t, { requests: APPENDERS }, {
+    websock: { engine }
+  })
+  await websock.engineReady()
+  const joined = await open(peer, 'a')
+  t.strictSame([joined.recovered, joined.position], [false, ''])
+  await websock.broadcast(lines('a'), { text: 'live' })
+  t.strictSame(textsFor(joined, [await peer.next()]), ['live'])
+  t.equal((await peer.ask({ event: 'hasty', text: 'hi', ref: 1 })).error.statusCode, 500)
+  t.equal(logs.at(-1)?.err?.code, 'FST_WEBSOCK_NO_HISTORY')
+})
