@@ -1,6 +1,9 @@
 // Derives the types of a client's messages from the contract of a route.
 
-/** A handwritten contract, named from the client's side. It may add `replies`, `joins`, `answer`. */
+/**
+ * A handwritten contract, named from the client's side. It may also have `replies`, `joins` and
+ * `answer`.
+ */
 export interface ClientSide {
   readonly send: unknown
   readonly receive: unknown
@@ -12,7 +15,7 @@ export interface ServerSide {
   readonly Send: unknown
 }
 
-/** The message types of a route: `ContractOf<typeof route>`, or a handwritten `{ send, receive }`. */
+/** The message types of a route: `ContractOf<typeof route>` or a handwritten type. */
 export type ClientContract = ClientSide | ServerSide
 
 type AsClientSide<C> =
