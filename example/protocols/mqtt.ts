@@ -2,7 +2,7 @@ import { Duplex, finished } from 'node:stream'
 import { Aedes } from 'aedes'
 import type { FastifyPluginAsync } from 'fastify'
 
-/** A broker for MQTT over WebSocket. aedes knows the protocol, and serves any stream. */
+/** An MQTT broker over WebSocket. aedes implements the protocol on top of any Duplex stream. */
 export const mqtt: FastifyPluginAsync = async (app) => {
   const broker = await Aedes.createBroker()
   app.addHook('onClose', (_app, done) => { broker.close(done) })
@@ -22,8 +22,14 @@ export const mqtt: FastifyPluginAsync = async (app) => {
         broker.handle(stream, request.raw)
         return ws.ok(stream)
       },
-      handleIn ({ data }, stream, ws) { if (!stream.push(data)) ws.pause() },
-      terminate (_reason, stream) { stream.push(null) }
+      handleIn ({ opcode, data }, stream, ws) {
+        // MQTT 3.1.1, section 6: any frame that is not binary must close the connection.
+        if (opcode !== 'binary') return ws.stop('normal', [1003, 'MQTT needs binary frames'])
+        if (!stream.push(data)) ws.pause()
+      },
+      terminate (_reason, stream) {
+        stream.push(null)
+      }
     }
   })
 }

@@ -1,19 +1,21 @@
 import { Type, type FastifyPluginAsyncTypebox, type TSchema } from '@fastify/type-provider-typebox'
 import { typed } from 'fastify-websock'
 
-/** What a charge point asks: `[2, id, action, payload]`. The answer is `[3, id, payload]`. */
+/** A call is `[2, id, action, payload]`. Its result is `[3, id, payload]`. */
 const call = <Action extends string, Payload extends TSchema>(action: Action, payload: Payload) =>
   Type.Tuple([Type.Literal(2), Type.String({ maxLength: 36 }), Type.Literal(action), payload])
 
 const Call = Type.Union([
   call('BootNotification', Type.Object({ chargePointVendor: Type.String() })),
-  call('Heartbeat', Type.Object({})),
+  // OCPP-J 1.6, section 4.2.1: an empty payload may be `{}` or `null`.
+  call('Heartbeat', Type.Union([Type.Object({}), Type.Null()])),
   call('StatusNotification', Type.Object({ connectorId: Type.Integer(), status: Type.String() }))
 ])
 
 /** A central system for charge points that speak OCPP 1.6. */
 export const ocpp: FastifyPluginAsyncTypebox = async (app) => {
   const now = (): string => new Date().toISOString()
+  const calls = new CallQueues()
 
   app.get('/ocpp/:station', {
     schema: {
@@ -38,11 +40,14 @@ export const ocpp: FastifyPluginAsyncTypebox = async (app) => {
         }
       },
       handleInvalid ({ message, error }, _state, ws) {
-        // OCPP answers calls only.
+        // Only calls get an error response.
         if (!Array.isArray(message) || message[0] !== 2) return
         const isKnown = Call.anyOf.some(({ items }) => items[2].const === message[2])
-        const code = isKnown ? 'FormationViolation' : 'NotImplemented'
-        return ws.push([[4, message[1], code, error.message, {}]])
+        const isUnknownAction = typeof message[2] === 'string' && !isKnown
+        const code = isUnknownAction ? 'NotImplemented' : 'FormationViolation'
+        // OCPP 2.0.1 prescribes "-1" when the id cannot be read. OCPP 1.6 leaves this case open.
+        const id = typeof message[1] === 'string' && message[1].length <= 36 ? message[1] : '-1'
+        return ws.push([[4, id, code, error.message, {}]])
       }
     }
   })
@@ -56,8 +61,38 @@ export const ocpp: FastifyPluginAsyncTypebox = async (app) => {
   }, async ({ params: { station, action }, body }, reply) => {
     const entry = app.websock.presence('stations').findLast(({ key }) => key === station)
     if (entry === undefined) return reply.code(404).send()
-    const [, , ...answer] = await app.websock.ref(entry.address)
-      .ask<unknown[]>((ref) => [2, ref, action, body])
+    const [, , ...answer] = await calls.enqueue(entry.address, () =>
+      app.websock.ref(entry.address).ask<unknown[]>((ref) => [2, ref, action, body]))
     return answer
   })
+}
+
+const MAX_QUEUED_CALLS = 100
+
+/**
+ * OCPP-J 1.6, section 4.1.1: a call is sent only after the previous one was answered or timed out.
+ * The queues are per process. With several nodes, route all calls for a station to the same node.
+ */
+class CallQueues {
+  readonly #queues = new Map<string, { last: Promise<unknown>, length: number }>()
+
+  /** Runs `send` once all earlier calls to this connection have settled. */
+  async enqueue<Result> (address: string, send: () => Promise<Result>): Promise<Result> {
+    const queue = this.#queues.get(address) ?? { last: Promise.resolve(), length: 0 }
+    if (queue.length >= MAX_QUEUED_CALLS) {
+      const error = new Error('Too many calls are queued for this station')
+      throw Object.assign(error, { statusCode: 429 })
+    }
+    // An earlier call's error goes to its own caller, and must not block this one.
+    const result = queue.last.then(send, send)
+    queue.last = result
+    queue.length++
+    this.#queues.set(address, queue)
+    try {
+      return await result
+    } finally {
+      queue.length--
+      if (queue.length === 0) this.#queues.delete(address)
+    }
+  }
 }
