@@ -1,18 +1,17 @@
 'use strict'
 
-// Builds the package for a project that installs it from a git URL or a folder: package managers
-// run `prepare` there, and not `prepack`. An install in this repository does not wait for it, since
-// each command that needs `dist` builds it. INIT_CWD: where the package manager was started.
-const { spawnSync } = require('node:child_process')
+// Builds the package when a project installs it from a Git URL or a folder: package managers run
+// `prepare` for those, but not `prepack`. An install inside this repository skips the build,
+// because every command that needs `dist` builds it. INIT_CWD is where the install was started.
 const { join } = require('node:path')
+const { runNpm } = require('./run-npm.js')
 
 const root = join(__dirname, '..')
 if (!hasCompiler()) {
-  // `npm ci --omit=dev`. For a git URL package managers install the devDependencies, too.
+  // `npm ci --omit=dev`. For a Git URL, package managers do install the devDependencies.
   process.stderr.write('`dist` is not built, because the devDependencies are not installed\n')
 } else if (process.env.INIT_CWD !== root) {
-  const { status } = spawnSync('npm', ['run', 'build'], { cwd: root, stdio: 'inherit' })
-  process.exitCode = status ?? 1
+  process.stdout.write(runNpm(root, 'run', 'build'))
 }
 
 function hasCompiler () {

@@ -1,7 +1,7 @@
 'use strict'
 
-// `npm run soak -- --minutes N`: cuts and freezes the network of clients for N minutes, which may
-// lose no message, then opens and ends 50 000 connections in every way, which may leave nothing.
+// `npm run soak -- --minutes N` cuts and freezes clients' connections for N minutes, and checks
+// that no message is lost. Then it opens and closes 50,000 connections, and checks for leaks.
 const { spawnSync } = require('node:child_process')
 const { join } = require('node:path')
 const { parseArgs } = require('node:util')

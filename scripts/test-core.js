@@ -2,8 +2,8 @@
 
 // Runs the tests that depend most on the version of Node, with the Node that runs this script.
 // `npm run test:node -- 26` fetches that version from the npm registry. The test runner does not
-// start on every Node, so each file is bundled and Node runs the bundle. Prints one line for each
-// file, and the whole output of a file that fails.
+// support every Node version, so each file is bundled and run directly. Prints one line per file,
+// and the whole output of a file that fails.
 const { execFile } = require('node:child_process')
 const { rmSync } = require('node:fs')
 const { basename, dirname, join } = require('node:path')
@@ -35,7 +35,7 @@ async function main () {
   if (sum('failed') > 0) process.exitCode = 1
 }
 
-/** Bundles beside the test, whose fixtures are found from its folder. */
+/** Writes the bundle next to the test, because tests find their fixtures by relative paths. */
 async function run (name) {
   const source = join(root, 'test', `${name}.test.ts`)
   const bundle = join(dirname(source), `.${basename(name)}.${process.pid}.bundle.cjs`)

@@ -1,15 +1,17 @@
 'use strict'
 
-// Installs the packed package with npm, in an empty folder for each
-// set of peers, and runs a server and a client there: as ES module and as CommonJS. The newest
-// TypeScript with the newest @types/node checks the declarations of the package there, too.
-// `npm run test:peers` takes the lowest peers of package.json and the newest;
-// `npm run test:peers -- 5.12.4` takes that version of Fastify.
+// Installs the packed package into an empty folder for each set of peer versions, and runs a server
+// and a client there, as an ES module and as CommonJS. It also checks the package's declarations
+// with the newest TypeScript and @types/node.
+//
+// `npm run test:peers` uses the lowest and the newest peers that package.json allows.
+// `npm run test:peers -- 5.12.4` uses that version of Fastify.
 const { execFileSync, spawnSync } = require('node:child_process')
 const { mkdtempSync, rmSync, writeFileSync } = require('node:fs')
 const { tmpdir } = require('node:os')
 const { join } = require('node:path')
 const { peerDependencies } = require('../package.json')
+const { runNpm } = require('./run-npm.js')
 
 const root = join(__dirname, '..')
 const lowest = (name) => /\d+\.\d+\.\d+/.exec(peerDependencies[name])[0]
@@ -48,7 +50,7 @@ import websock from 'fastify-websock'
 import { connect } from 'fastify-websock/testing'
 import { Type } from 'typebox'
 ${BODY}`,
-  // TypeBox is an ES module alone.
+  // TypeBox is published only as an ES module.
   'server.cjs': `const Fastify = require('fastify')
 const websock = require('fastify-websock')
 const { connect } = require('fastify-websock/testing')
@@ -59,7 +61,7 @@ ${BODY.replace('const app =', "({ Type } = await import('typebox'))\n  const app
 const folder = mkdtempSync(join(tmpdir(), 'fastify-websock-peers-'))
 try {
   const [{ filename }] = JSON.parse(
-    npm(root, 'pack', '--json', '--ignore-scripts', '--pack-destination', folder)
+    runNpm(root, 'pack', '--json', '--ignore-scripts', '--pack-destination', folder)
   )
   const asked = process.argv.slice(2).map((fastify) => ({ fastify, typebox: '1' }))
   for (const set of asked.length > 0 ? asked : SETS) tryPeers(join(folder, filename), set)
@@ -67,12 +69,12 @@ try {
   rmSync(folder, { recursive: true, force: true })
 }
 
-/** Prints one line; a program that fails ends this one with its output. */
+/** Prints one line on success. Throws, with the program's output, on failure. */
 function tryPeers (tarball, { fastify, typebox }) {
   const consumer = mkdtempSync(join(folder, 'consumer-'))
   writeFileSync(join(consumer, 'package.json'), '{ "private": true }')
   // Without --force or --legacy-peer-deps: a peer out of range fails here.
-  npm(consumer, 'install', '--no-audit', '--no-fund', '--strict-peer-deps', tarball,
+  runNpm(consumer, 'install', '--no-audit', '--no-fund', '--strict-peer-deps', tarball,
     `fastify@${fastify}`, `typebox@${typebox}`)
   for (const [name, text] of Object.entries(PROGRAMS)) {
     writeFileSync(join(consumer, name), text)
@@ -87,11 +89,11 @@ function tryPeers (tarball, { fastify, typebox }) {
 
 /**
  * Throws when TypeScript finds an error in the package's declarations or in their import, or does
- * not run. Errors in the declarations of others are not counted.
+ * not run. Errors in other packages' declarations are ignored.
  */
 function checkDeclarations (consumer) {
   const types = ['typescript@latest', '@types/node@latest']
-  npm(consumer, 'install', '--no-audit', '--no-fund', '--save-dev', ...types)
+  runNpm(consumer, 'install', '--no-audit', '--no-fund', '--save-dev', ...types)
   const source = "import websock from 'fastify-websock'\nexport { websock }\n"
   writeFileSync(join(consumer, 'types.mts'), source)
   const { status, stdout, stderr } = spawnSync(process.execPath, [
@@ -103,8 +105,4 @@ function checkDeclarations (consumer) {
     .filter((line) => /fastify-websock\/|^types\.mts|^error /.test(line))
   if (errors.length > 0) throw new Error(errors.join('\n'))
   if (status !== 0 && !stdout.includes('error TS')) throw new Error(`tsc failed: ${stderr}`)
-}
-
-function npm (cwd, ...args) {
-  return execFileSync('npm', args, { cwd, encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] })
 }

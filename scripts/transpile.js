@@ -1,7 +1,7 @@
 'use strict'
 
-// Compiles the TypeScript of a folder without its types, in a second: `node scripts/transpile.js
-// example` writes example/dist, and `src` writes dist. `npm run build` writes the types, too.
+// Compiles a folder quickly, without a type check or declarations. `node scripts/transpile.js src`
+// writes dist, and `node scripts/transpile.js example` writes example/dist.
 const { mkdirSync, readdirSync, readFileSync, writeFileSync } = require('node:fs')
 const { dirname, join } = require('node:path')
 const { transformSync } = require('esbuild')

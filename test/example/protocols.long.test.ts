@@ -1,9 +1,9 @@
-import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { FastifyPluginAsync } from 'fastify'
 import t from 'tap'
 import { WebSocket } from 'ws'
+import { runNpm } from '../helpers/npm.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { buildApp, listen, type App, type Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
@@ -11,7 +11,7 @@ import { until } from '../helpers/until.ts'
 // The clients have a package.json of their own: ocpp-rpc needs an ajv with a known weakness.
 const clients = join(__dirname, 'clients')
 if (!existsSync(join(clients, 'node_modules'))) {
-  execFileSync('npm', ['ci', '--no-audit', '--no-fund', '--ignore-scripts'], { cwd: clients })
+  runNpm(clients, 'ci', '--no-audit', '--no-fund', '--ignore-scripts')
 }
 const load = (name: string): any => require(join(clients, 'node_modules', name))
 
@@ -41,7 +41,7 @@ async function start (t: Teardown, name: string) {
   }
 }
 
-void t.test('OCPP 1.6: a charge point calls, and is called', async (t) => {
+void t.test('OCPP 1.6: calls work in both directions', async (t) => {
   const { url, eachTime } = await start(t, 'ocpp')
   const { RPCClient } = load('ocpp-rpc')
   const station = new RPCClient({
@@ -67,7 +67,7 @@ void t.test('OCPP 1.6: a charge point calls, and is called', async (t) => {
   })
 })
 
-void t.test('MQTT: what was published while a client was away reaches it', async (t) => {
+void t.test('MQTT: a message published while a client was offline reaches it', async (t) => {
   const { url, eachTime } = await start(t, 'mqtt')
   const open = async (clientId: string): Promise<any> => {
     const options = { clientId, clean: false, reconnectPeriod: 1 }

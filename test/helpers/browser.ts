@@ -5,7 +5,8 @@ import tap from 'tap'
 import type { Teardown } from './server.ts'
 
 export function findProgram (name: string): string | undefined {
-  return (process.env['PATH'] ?? '').split(delimiter).map((folder) => join(folder, name))
+  const file = process.platform === 'win32' ? `${name}.exe` : name
+  return (process.env['PATH'] ?? '').split(delimiter).map((folder) => join(folder, file))
     .find((path) => {
       try {
         accessSync(path, constants.X_OK)
@@ -21,6 +22,11 @@ export function skipWithout (name: string): string | false {
   return findProgram(name) !== undefined || process.env['CI'] === 'true'
     ? false
     : `${name} is not on the PATH`
+}
+
+/** A reason to skip a test on Windows, which lacks the named feature. False on other systems. */
+export function skipOnWindows (feature: string): string | false {
+  return process.platform === 'win32' && `${feature} is not available on Windows`
 }
 
 let browser: Promise<Browser> | undefined

@@ -9,6 +9,7 @@ import { SECTIONS } from '../docs/pages.ts'
 import ts from 'typescript'
 import * as client from '../../src/client/index.ts'
 import * as plugin from '../../src/index.ts'
+import { runNpm } from '../helpers/npm.ts'
 import { LONG } from '../helpers/scale.ts'
 
 const execute = promisify(execFile)
@@ -35,7 +36,7 @@ const typesOf = ({ types, default: fallback }: any): string => types ?? fallback
 void t.test('an install without devDependencies, from any folder, builds nothing', async (t) => {
   const checkout = await mkdtemp(join(tmpdir(), 'fastify-websock-'))
   t.teardown(() => rm(checkout, { recursive: true, force: true }))
-  await cp(join(root, 'scripts/prepare.js'), join(checkout, 'scripts/prepare.js'))
+  await cp(join(root, 'scripts'), join(checkout, 'scripts'), { recursive: true })
   const { stderr } = await execute(process.execPath, [join(checkout, 'scripts/prepare.js')])
   t.match(stderr, 'the devDependencies are not installed')
 })
@@ -192,8 +193,7 @@ async function pack (dir: string, { files }: { files: string[] }) {
     for (const name of pages) await cp(join(root, folder, name), join(stage, folder, name))
   }
   const options = ['--json', '--ignore-scripts', '--pack-destination', dir]
-  const [{ filename, size, unpackedSize }] =
-    JSON.parse((await run('npm', ['pack', ...options], stage)).stdout)
+  const [{ filename, size, unpackedSize }] = JSON.parse(runNpm(stage, 'pack', ...options))
   return { tarball: join(dir, filename), size, unpackedSize }
 }
 
