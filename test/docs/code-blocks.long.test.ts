@@ -20,6 +20,8 @@ import { compile } from '../helpers/typescript.ts'
 const root = resolve(__dirname, '../..')
 /** The blocks that are not checked here, by page and number, with the place of their check. */
 const ELSEWHERE = new Map([
+  ['docs/deployment/runtimes.md 1', 'runtimes/runtimes.long.test.ts; it needs the types of Bun'],
+  ['docs/deployment/runtimes.md 2', 'not in CI, as the page says: it needs NestJS'],
   ['docs/guides/message-history.md 1', 'docs/readme.test.ts runs it; it has no types'],
   ['README.md 2', 'docs/readme.test.ts runs it'],
   ['docs/deployment/multiple-processes.md 2', 'engines/local-log.test.ts; Node 20 has no such types'],
