@@ -12,29 +12,29 @@ type Open = (...protocols: string[]) => Promise<Client>
 
 /** What a client does on the route under each heading. */
 const USES: Readonly<Record<string, (t: Test, open: Open) => Promise<void>>> = {
-  'The client names its protocol': async (t, open) => {
+  'Negotiating a subprotocol': async (t, open) => {
     t.equal(await (await open('ocpp1.6')).next(), 'you speak ocpp1.6')
     await t.rejects(open('mqtt'), /400/)
   },
-  'Messages are arrays': async (t, open) => {
+  'Messages that are arrays': async (t, open) => {
     const client = await open()
     client.send([5, 'a'])
     t.strictSame(await client.askJson([2, 'b', {}]), [3, 'b', {}])
   },
-  'A first message within 3 s, then heartbeats': async (t, open) => {
+  'Handshake and heartbeat deadlines': async (t, open) => {
     const [silent, polite] = [await open(), await open()]
     polite.send('hello')
     t.equal((await silent.closed).code, 4001)
     t.equal(polite.socket.readyState, polite.socket.OPEN)
   },
-  'The server asks, too': async (t, open) => {
+  'Requests from the server': async (t, open) => {
     const client = await open()
     client.send([2, 'a', 'Boot', {}])
     const [, ref, action] = await client.nextJson<unknown[]>()
     t.equal(action, 'Reset')
     t.strictSame(await client.askJson([3, ref, 'done']), [3, 'a', 'done'])
   },
-  'Answers out of order': async (t, open) => {
+  'Out-of-order responses': async (t, open) => {
     const client = await open()
     for (const word of ['slow', 'fast']) client.send(word)
     t.strictSame([await client.next(), await client.next()], ['fast', 'slow'])
@@ -46,7 +46,7 @@ const USES: Readonly<Record<string, (t: Test, open: Open) => Promise<void>>> = {
       t.strictSame(await client.ask(message), message)
     }
   },
-  'A library that serves streams': async (t, open) => {
+  'Adapting a stream-based library': async (t, open) => {
     const client = await open()
     for (const bytes of [Buffer.from('one'), Buffer.alloc(900_000)]) {
       client.send(bytes)
@@ -55,7 +55,7 @@ const USES: Readonly<Record<string, (t: Test, open: Open) => Promise<void>>> = {
       t.equal(received, bytes.length)
     }
   },
-  'A library that takes callbacks': async (t, open) => {
+  'Adapting a callback-based library': async (t, open) => {
     const client = await open('graphql-transport-ws')
     t.strictSame(await client.askJson({ type: 'connection_init' }), { type: 'connection_ack' })
     client.send({ type: 'subscribe', id: '1', payload: { query: '{ hello }' } })
