@@ -67,14 +67,14 @@ export class AppKeywords {
   #compile (keyword: string, parent: SchemaObject): ValidateFunction {
     const delegated = Object.entries(parent).filter(([name]) => this.#delegated.has(name))
     if (delegated[0]?.[0] !== keyword) return () => true
-    // Our Ajv has checked `type` by then, so the app's validator finds nothing to coerce.
-    const { type, nullable } = parent
+    const { type } = parent
     const validateWithApp: (data: unknown, context: unknown) => unknown = this.#compileWithApp({
       ...type !== undefined && { type },
-      ...nullable !== undefined && { nullable },
       ...Object.fromEntries(delegated)
     })
     const validate: ValidateFunction = (data: unknown, context?: unknown) => {
+      // The app's validator would coerce this value in place. Our Ajv reports the wrong type.
+      if (type !== undefined && !hasType(data, type)) return true
       const result = validateWithApp(data, context)
       const [error] = (validateWithApp as ValidateFunction).errors ?? []
       validate.errors = error === undefined ? null : [{ ...error }]
@@ -82,6 +82,13 @@ export class AppKeywords {
     }
     return validate
   }
+}
+
+function hasType (data: unknown, type: unknown): boolean {
+  const allowed = [type].flat()
+  if (data === null) return allowed.includes('null')
+  if (Array.isArray(data)) return allowed.includes('array')
+  return allowed.includes(typeof data) || (Number.isInteger(data) && allowed.includes('integer'))
 }
 
 interface CompileContext {

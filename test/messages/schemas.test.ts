@@ -1,0 +1,289 @@
+import { Type, TypeBoxValidatorCompiler } from '@fastify/type-provider-typebox'
+import { decode, encode } from '@msgpack/msgpack'
+import Ajv from 'ajv'
+import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
+import t from 'tap'
+import * as v from 'valibot'
+import { z } from 'zod'
+import * as mini from 'zod/mini'
+import { asyncapi } from '../../src/asyncapi/index.ts'
+import { MemoryNetwork } from '../../src/engines/memory-engine.ts'
+import { typed } from '../../src/index.ts'
+import { connect, type Client } from '../helpers/client.ts'
+import {
+  addUntyped, startServer, type App, type ServerOptions, type Teardown, type TestServer
+} from '../helpers/server.ts'
+import { until } from '../helpers/until.ts'
+
+const messagePack = { opcode: 'binary', encode, decode } as const
+
+type SetUp = (app: App) => unknown
+
+const useZod: SetUp = (app) =>
+  app.setValidatorCompiler(validatorCompiler).setSerializerCompiler(serializerCompiler)
+const useTypeBox: SetUp = (app) => app.setValidatorCompiler(TypeBoxValidatorCompiler as never)
+
+/** Connects to a route that answers with the message it got, or with the validation error. */
+async function connectValidator (
+  t: Teardown, receive: object, setUp?: SetUp, options?: ServerOptions
+): Promise<Client> {
+  const server = await startServer(t, async (app) => {
+    await setUp?.(app)
+    addUntyped(app, {
+      '/': {
+        schema: { websocket: { receive, send: typed() } },
+        websocketHandler: {
+          handleIn: (message, _state, ws) => ws.push([message]),
+          handleInvalid: ({ error }, _state, ws) => ws.push(error.message.split('match: ')[1])
+        }
+      }
+    })
+  }, options)
+  return connect(t, server.url('/'))
+}
+
+/** Returns what a client receives when the route sends this message. */
+async function sendOne (
+  t: Teardown, send: object, message: unknown, codec?: object, setUp?: SetUp
+): Promise<unknown> {
+  const server = await startServer(t, (app) => {
+    setUp?.(app)
+    addUntyped(app, {
+      '/': {
+        websocketOptions: { codec: codec as never },
+        schema: { websocket: { send } },
+        websocketHandler: { init: (_args, ws) => ws.push([message]) }
+      }
+    })
+  })
+  const frame = await (await connect(t, server.url('/'))).next()
+  return typeof frame === 'string' ? JSON.parse(frame) : decode(frame)
+}
+
+const User = Type.Object({ id: Type.Integer(), name: Type.String() })
+const Join = Type.Object({ event: Type.Literal('join'), room: Type.String() })
+const Say = Type.Object({ event: Type.Literal('say'), text: Type.String({ maxLength: 5 }) })
+const Base = Type.Object({ id: Type.Optional(Type.Integer()) })
+
+const addShared: SetUp = (app) => {
+  for (const [$id, schema] of Object.entries({ User, Join, Say })) app.addSchema({ $id, ...schema })
+  app.addSchema({ $id: 'Chat', anyOf: [Type.Ref('Join'), Type.Ref('Say')] })
+}
+
+const USER_FORMS = {
+  inline: User,
+  'a reference': Type.Ref('User'),
+  nullable: Type.Union([Type.Null(), Type.Ref('User')]),
+  'an intersection': Type.Intersect([Type.Pick(User, ['id']), Type.Pick(User, ['name'])]),
+  'a union': Type.Union([Type.Object({ title: Type.String(), posts: Type.Unknown() }), User])
+}
+
+for (const [form, schema] of Object.entries(USER_FORMS)) {
+  void t.test(`ignores cycles and functions in stripped fields of ${form}`, async (t) => {
+    const posts: object[] = []
+    const user = { id: 1, name: 'ann', posts, save () {} }
+    posts.push({ author: user })
+    const send = Type.Record(Type.String(), schema)
+    for (const codec of [undefined, messagePack]) {
+      t.strictSame(await sendOne(t, send, { user }, codec, addShared), { user: { id: 1, name: 'ann' } })
+    }
+  })
+}
+
+void t.test('rejects a function in a declared field behind a reference', async (t) => {
+  const user = { id: 1, name: () => 'ann' }
+  await t.rejects(sendOne(t, Type.Ref('User'), user, undefined, addShared), /closed 1011/)
+})
+
+void t.test('fills in defaults when it sends', async (t) => {
+  const send = Type.Object({ role: Type.String({ default: 'guest' }) })
+  for (const codec of [undefined, messagePack]) {
+    t.strictSame(await sendOne(t, send, {}, codec), { role: 'guest' })
+  }
+})
+
+const CHAT_FORMS = {
+  references: Type.Union([Type.Ref('Join'), Type.Ref('Say')]),
+  intersections: Type.Union([Type.Intersect([Base, Join]), Type.Intersect([Base, Say])]),
+  'a shared union': Type.Ref('Chat'),
+  'local definitions':
+    { $defs: { Join, Say }, oneOf: [{ $ref: '#/$defs/Join' }, { $ref: '#/$defs/Say' }] }
+}
+const tooLong = { event: 'say', text: 'too long' }
+
+for (const [form, schema] of Object.entries(CHAT_FORMS)) {
+  void t.test(`reports the error of the selected member in ${form}`, async (t) => {
+    const client = await connectValidator(t, schema, addShared)
+    t.equal(await client.askJson(tooLong), 'message/text must NOT have more than 5 characters')
+  })
+
+  void t.test(`sends the selected member of ${form} without validating it`, async (t) => {
+    t.strictSame(await sendOne(t, schema, { ...tooLong, secret: 1 }, undefined, addShared), tooLong)
+  })
+}
+
+for (const [compiler, setUp] of Object.entries({ Ajv: undefined, TypeBox: useTypeBox })) {
+  void t.test(`reports the selected member of a nested union with ${compiler}`, async (t) => {
+    const receive = Type.Object({ last: Type.Union([Type.Null(), Join, Say]) })
+    const client = await connectValidator(t, receive, setUp)
+    t.match(await client.askJson({ last: tooLong }), /^message\/last\/text must not have more/i)
+    t.strictSame(await client.askJson({ last: null }), { last: null })
+  })
+
+  void t.test(`handles a deep recursive union in linear time with ${compiler}`, async (t) => {
+    // With `children` first, trying the members in turn would take 2^60 steps.
+    const children = Type.Array(Type.Ref('Node'))
+    const members = ['row', 'column'].map((kind) =>
+      Type.Object({ children, kind: Type.Literal(kind) }))
+    const schema = Type.Cyclic({ Node: Type.Union(members) }, 'Node')
+    let tree = { children: [] as object[], kind: 'column' }
+    for (let level = 0; level < 60; level++) tree = { children: [tree], kind: 'column' }
+
+    const client = await connectValidator(t, schema, setUp)
+    t.strictSame(await client.askJson(tree), tree)
+    t.strictSame(await sendOne(t, schema, tree), tree)
+  })
+}
+
+void t.test("applies TypeBox's refinement of a union", async (t) => {
+  const refined = Type.Refine(Type.Union([Join, Say]), (message) => !('admin' in message))
+  const message = { event: 'join', room: 'a' }
+  const client = await connectValidator(t, refined, useTypeBox)
+  t.strictSame(await client.askJson(message), message)
+  t.type(await client.askJson({ ...message, admin: true }), 'string')
+})
+
+void t.test('applies the `type` of a union', async (t) => {
+  const anyOf = [1, 2].map((op) => ({ required: ['0'], properties: { 0: { const: op } } }))
+  const client = await connectValidator(t, { type: 'object', anyOf })
+  t.equal(await client.askJson([1]), 'message must be object')
+})
+
+const useCoercingAjv: SetUp = (app) => {
+  const ajv = new Ajv({ coerceTypes: 'array', useDefaults: true, removeAdditional: true })
+  ajv.addKeyword({ keyword: 'even', validate: (_schema: boolean, n: number) => n % 2 === 0 })
+  ajv.addFormat('email', /@corp\.example$/)
+  app.setValidatorCompiler(({ schema }) => ajv.compile(schema as object))
+}
+const Invitation = Type.Object({
+  to: Type.Optional(Type.Union([Type.String({ format: 'email' }), Type.Null()])),
+  seats: Type.Optional(Type.Integer({ even: true, default: 2 }))
+})
+
+void t.test("uses the formats and keywords of the app's coercing Ajv", async (t) => {
+  const client = await connectValidator(t, Invitation, useCoercingAjv)
+  const valid = { to: 'ann@corp.example', seats: 4 }
+  t.strictSame(await client.askJson(valid), valid)
+  t.equal(await client.askJson({ to: 'ann@other.example' }), 'message/to must match format "email"')
+  t.equal(await client.askJson({ seats: 3 }), 'message/seats must pass "even" keyword validation')
+})
+
+void t.test("does not coerce or fill in with the app's coercing Ajv", async (t) => {
+  const client = await connectValidator(t, Invitation, useCoercingAjv)
+  t.strictSame(await client.askJson({ to: null }), { to: null })
+  t.equal(await client.askJson({ seats: '4' }), 'message/seats must be integer')
+})
+
+void t.test("uses Fastify's ajv options when the first route is in a zod plugin", async (t) => {
+  const addZodPlugin: SetUp = (app) => app.register(async (child: App) => {
+    useZod(child)
+    const schema = { websocket: { send: z.string() } }
+    addUntyped(child, { '/zod': { schema, websocketHandler: {} } })
+  })
+  const ajv = { customOptions: { formats: { email: /@corp\.example$/ } } }
+  const receive = Type.String({ format: 'email' })
+  const client = await connectValidator(t, receive, addZodPlugin, { fastify: { ajv } })
+  t.equal(await client.askJson('"ann@other.example"'), 'message must match format "email"')
+})
+
+void t.test('converts a builder of fluent-json-schema', async (t) => {
+  const builder = { isFluentSchema: true, valueOf: () => ({ type: 'integer' }) }
+  const client = await connectValidator(t, builder)
+  t.equal(await client.askJson('"text"'), 'message must be integer')
+})
+
+const euros = { decode: (cents: number) => cents / 100, encode: (sum: number) => sum * 100 }
+
+void t.test('encodes zod codecs for MessagePack, and keeps bytes', async (t) => {
+  const body = z.instanceof(Uint8Array)
+  for (const price of [
+    z.codec(z.int(), z.number(), euros), mini.codec(mini.int(), mini.number(), euros)
+  ]) {
+    const message = { price: 12, body: Buffer.of(1), secret: 1 }
+    const sent = await sendOne(t, z.object({ price, body }), message, messagePack, useZod)
+    t.strictSame(sent, { price: 1200, body: Buffer.of(1) })
+  }
+})
+
+const LIBRARY_SCHEMAS = {
+  valibot: v.object({ price: v.number() }),
+  'zod/mini': mini.object({ price: mini.number() })
+}
+
+for (const [library, schema] of Object.entries(LIBRARY_SCHEMAS)) {
+  void t.test(`fails at startup for a ${library} schema without its compiler`, async (t) => {
+    const expected = { code: 'FST_WEBSOCK_INVALID_SCHEMA', message: /setSerializerCompiler/ }
+    await t.rejects(sendOne(t, schema, { price: 5 }), expected)
+    const fastify = { ajv: { customOptions: { strict: false } } }
+    await t.rejects(connectValidator(t, schema, undefined, { fastify }), expected)
+  })
+
+  void t.test(`strips with a ${library} schema for MessagePack, without a compiler`, async (t) => {
+    t.strictSame(await sendOne(t, schema, { price: 5, secret: 1 }, messagePack), { price: 5 })
+  })
+}
+
+void t.test('delivers an info to another node without transforming it again', async (t) => {
+  const info = z.object({
+    price: z.codec(z.int(), z.number(), euros),
+    tags: z.string().transform((list) => list.split(',')),
+    total: z.number().transform((net) => net * 2),
+    get parts () { return z.array(info).optional() }
+  })
+  const network = new MemoryNetwork()
+  const received: unknown[] = []
+  const startNode = (): Promise<TestServer> => startServer(t, (app) => {
+    useZod(app)
+    addUntyped(app, {
+      '/': {
+        schema: { websocket: { info } },
+        websocketHandler: {
+          async init (_args, ws) {
+            ws.subscribe('orders')
+            await ws.subscriptionReady('orders')
+            return ws.push('ready')
+          },
+          handleInfo: (order: unknown) => { received.push(order) }
+        }
+      }
+    })
+  }, { websock: { engine: network.createEngine() } })
+  const [publisher, subscriber] = [await startNode(), await startNode()]
+  await (await connect(t, subscriber.url('/'))).next()
+
+  const part = { price: 12.5, tags: ['a', 'b'], total: 10 }
+  const order = { ...part, parts: [part] }
+  publisher.app.websock.publish('orders', { ...part, price: 'invalid' })
+  publisher.app.websock.publish('orders', order)
+  await until(() => received.length > 0)
+  t.strictSame(received, [order])
+})
+
+const PLUGINS: Readonly<Record<string, SetUp>> = {
+  'the AsyncAPI plugin': (app) => app.register(asyncapi),
+  "zod's compiler": useZod
+}
+
+for (const [name, setUp] of Object.entries(PLUGINS)) {
+  void t.test(`typed() params and querystring work with ${name}`, async (t) => {
+    const server = await startServer(t, async (app) => {
+      await setUp(app)
+      app.get('/:room', {
+        schema: { params: typed<{ room: string }>(), querystring: typed<{ user: string }>() },
+        websocketHandler: { init: ({ params, query }, ws) => ws.push(params.room + query.user) }
+      })
+    })
+    const client = await connect(t, server.url('/lobby?user=ann'))
+    t.equal(await client.next(), 'lobbyann')
+  })
+}
