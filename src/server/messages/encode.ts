@@ -157,7 +157,8 @@ function buildEncodePayload (
  * array becomes an object of numbers. Instances of the user's own classes are fine.
  */
 function rejectLostContent (message: unknown, json: unknown): void {
-  if (json !== '{}' && !ArrayBuffer.isView(message)) return
+  // Compatibility (0.3.0): programs send a Buffer in its `toJSON` form, and would close with 1011.
+  if (json !== '{}' && (!ArrayBuffer.isView(message) || Buffer.isBuffer(message))) return
   const kind = Object.prototype.toString.call(message).slice('[object '.length, -1)
   if (kind === 'Object') return
   if (message === null || typeof message !== 'object' || Array.isArray(message)) {
