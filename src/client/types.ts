@@ -62,6 +62,9 @@ export interface Client<
    * callback returns. Nothing is sent when the callback fails, or when the connection has closed in
    * the meantime. Of several callbacks, the newest answers. Returns a function that removes it.
    *
+   * The answer must be an object; `undefined` and `null` answer `{}`. A boolean, number or string
+   * is reported to `onError`.
+   *
    * @example
    * client.answer('confirm', ({ text }) => ({ allow: window.confirm(text) }))
    */

@@ -31,6 +31,27 @@ void t.test('answers each message that has a ref, and repeats the ref', async (t
   t.strictSame(server.received, [{ event: 'yes', n: 1, ref: REF }, { event: 'yes', n: 3, ref: 7 }])
 })
 
+void t.test('reports a boolean, number or string as an error, and sends nothing', async (t) => {
+  const values = [false, 42, 'no']
+  const server = await startAsking(t, values.map((_value, n) => ({ n })))
+  const errors: unknown[] = []
+  const client = connect(t, server.url, { onError: (error) => { errors.push(error) } })
+  client.answer('confirm', ({ n = 0 }) => values[n] as never)
+  await untilTrue(() => errors.length === values.length)
+  t.match(errors, ['boolean', 'number', 'string'].map((type) => ({ message: `got ${type}` })))
+  client.send({ event: 'last' })
+  await untilTrue(() => server.received.length > 0)
+  t.strictSame(server.received, [{ event: 'last' }])
+})
+
+void t.test('answers with only the ref for undefined and null', async (t) => {
+  const server = await startAsking(t, [{ n: 0 }, { n: 1 }])
+  const client = connect(t, server.url)
+  client.answer('confirm', ({ n }) => (n === 0 ? undefined : null) as never)
+  await untilTrue(() => server.received.length === 2)
+  t.strictSame(server.received, [{ ref: REF }, { ref: REF }])
+})
+
 void t.test('calls only the newest callback that has not been removed', async (t) => {
   const server = await startAsking(t, [{}])
   const client = connect(t, server.url)
