@@ -14,6 +14,7 @@ export interface AskLimits {
 const PREFIX_DIGITS = 8
 const RANDOM_DIGITS = 7
 const REF = /^\d{15}$/
+const SMALLEST_REF = 1e14
 
 /**
  * The pending questions (requests from the server to a client, made with `ask`), by their `ref`
@@ -92,12 +93,29 @@ export function isRefOf (address: string, ref: unknown): ref is string {
   return typeof ref === 'string' && REF.test(ref) && ref.startsWith(prefixOf(address))
 }
 
-/** Finds the ref among the properties of an answer, or among its items if it is an array. */
+/** Finds the ref in an answer: in the property `ref`, in another one, or among its items. */
 export function findRef (answer: unknown, prefix: string): string | undefined {
-  if (typeof answer !== 'object' || answer === null) return undefined
-  return Object.values(answer as Record<string, unknown>)
-    .map((value) => typeof value === 'object' ? '' : String(value))
-    .find((value) => value.startsWith(prefix) && REF.test(value))
+  // Bytes hold no ref, and listing them would be slow.
+  if (typeof answer !== 'object' || answer === null || ArrayBuffer.isView(answer)) return undefined
+  const { ref } = answer as { readonly ref?: unknown }
+  if (isRefWithPrefix(ref, prefix)) return String(ref)
+  const values: readonly unknown[] = Array.isArray(answer) ? answer : Object.values(answer)
+  const found = values.find((value) => isRefWithPrefix(value, prefix))
+  return found === undefined ? undefined : String(found)
+}
+
+/** Whether a message has this ref, as a string or a number, in its property `ref`. */
+export function hasRefField (message: unknown, ref: string): boolean {
+  const value = (message as { readonly ref?: unknown } | null | undefined)?.ref
+  // String() throws for an object whose `toString` is data from the client.
+  return typeof value !== 'object' && String(value) === ref
+}
+
+function isRefWithPrefix (value: unknown, prefix: string): boolean {
+  // Converting every number of a large array to a string would be slow, too.
+  if (typeof value === 'object' || (typeof value === 'number' && value < SMALLEST_REF)) return false
+  const text = String(value)
+  return text.startsWith(prefix) && REF.test(text)
 }
 
 /** Adds the ref to a question as the property `ref`, or passes it to a question function. */

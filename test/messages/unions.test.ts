@@ -1,6 +1,6 @@
 import t, { type Test } from 'tap'
 import { Type } from '@fastify/type-provider-typebox'
-import { connect, endAfter } from '../helpers/client.ts'
+import { connect } from '../helpers/client.ts'
 import {
   addUntyped, startServer, startUntyped, type App, type ServerOptions, type Teardown,
   type TestServer
@@ -313,20 +313,4 @@ void t.test('a union may refer to itself', async (t) => {
     client.send(tree('twig'))
     t.strictSame(await client.closed, { code: 1008, reason: 'message does not match' }, path)
   }
-})
-
-void t.test('a message nested 100,000 levels deep ends only its own connection', async (t) => {
-  const recursive = { $id: 'deep', type: 'object', properties: { a: { $ref: '#' } } }
-  const flat = { receive: Type.Object({}), send: Type.Object({}) }
-  const server = await startServer(t, (app) => addUntyped(app, {
-    '/recursive': { schema: { websocket: { receive: recursive } }, websocketHandler: echo },
-    '/flat': { schema: { websocket: flat }, websocketHandler: echo },
-    '/back': { schema: { websocket: { receive: {}, send: {} } }, websocketHandler: echo }
-  }))
-  const other = await connect(t, server.url('/flat'))
-  const deep = '{"a":'.repeat(100_000) + '{}' + '}'.repeat(100_000)
-  for (const [path, code] of [['/recursive', 1008], ['/back', 1011]] as const) {
-    t.equal((await endAfter(t, server.url(path), deep)).code, code, path)
-  }
-  t.strictSame(await other.askJson(deep), {}, 'a schema that does not describe the levels accepts it')
 })

@@ -77,6 +77,7 @@ export const ROWS: {
     words: /^an object with decode or decodeAll, and encode, /
   },
   maxMessageBytes: integer(1, 1024 * MIB),
+  maxMessageDepth: integer(1, 1_000_000),
   compress: {
     accepted: [
       true, false, {}, { threshold: undefined }, { threshold: 0 }, { threshold: 1024 * MIB }

@@ -12,6 +12,10 @@ module.exports = {
     'zod: received messages have the input type, sent ones the output':
       'with the `codec` option, a zod codec ran in the wrong direction, and was described so'
   },
+  'test/client/messages.test.ts': {
+    'a message that cannot be encoded throws, and is not sent':
+      'it expects a Buffer to throw, which broke programs for 0.3.0'
+  },
   'test/connection/heartbeat.test.ts': {
     'an open connection has no timer':
       'it finds timers of the server by the folders of the source'
@@ -19,6 +23,14 @@ module.exports = {
   'test/connection/tasks.test.ts': {
     'what a task sends at once follows the result of its callback':
       'a `ws.send` of the callback overtook the earlier calls of its task'
+  },
+  'test/messages/unions.test.ts': {
+    'a message nested 100,000 levels deep ends only its own connection':
+      'such a message was accepted, and closed every connection to which it was relayed'
+  },
+  'test/messages/validation.test.ts': {
+    "a send schema strips; what it cannot serialize is the handler's error":
+      'it expects a Buffer to close with 1011, which broke programs for 0.3.0'
   },
   'test/plugin/registration.test.ts': {
     'routes work beside a second copy of the library in the process':

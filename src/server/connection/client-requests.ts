@@ -1,5 +1,7 @@
 import { FST_WEBSOCK_LIMIT_REACHED, FST_WEBSOCK_NO_ANSWER } from '../errors.ts'
-import { findRef, prefixOf, putRef, Questions, type AskLimits } from '../questions.ts'
+import {
+  findRef, hasRefField, prefixOf, putRef, Questions, type AskLimits
+} from '../questions.ts'
 import type { ConnectionCore } from './core.ts'
 import type { OutgoingFrame } from '../../wire/frame.ts'
 
@@ -22,6 +24,10 @@ export class ClientRequests {
    * a response. Otherwise every frame must be decoded.
    */
   #canSearchText: boolean
+  /** The pending requests that have their correlation id in the field `ref`. */
+  readonly #pendingInRefField = new Set<string>()
+  /** Whether any request has had it elsewhere, so that a late response may have, too. */
+  #hasCustomRefs = false
   /** The connection's `delivered` count at the time of the latest request. */
   #askedAfter = -1
   /** The error that every request rejects with once the connection is closing. */
@@ -51,15 +57,19 @@ export class ClientRequests {
     if (ending) this.end()
     if (this.#closedError !== undefined) throw this.#closedError
     const ref = remoteRef ?? this.#questions.createRef(this.#prefix)
-    const frame = route.questions.encode(putRef(question, ref), ref)
+    const message = putRef(question, ref)
+    const frame = route.questions.encode(message, ref)
     if (this.waiting >= maxTasks) {
       throw new FST_WEBSOCK_LIMIT_REACHED(maxTasks, 'questions', 'maxTasks')
     }
     this.#askedAfter = this.#connection.delivered
     this.#canSearchText &&= typeof frame.data === 'string' && frame.data.includes(ref)
     const settled = this.#questions.wait(ref, limits, () => mailbox.full ? MAILBOX_FULL_HINT : '')
+    if (hasRefField(message, ref)) this.#pendingInRefField.add(ref)
+    else this.#hasCustomRefs = true
     if (!this.#connection.sendFrames(frame)) this.#questions.fail(ref, 'it reads too slowly')
     const outcome = await settled
+    this.#pendingInRefField.delete(ref)
     this.#connection.workEnded()
     return outcome()
   }
@@ -86,10 +96,13 @@ export class ClientRequests {
 
   #settle (answer: unknown): boolean {
     const ref = findRef(answer, this.#prefix)
-    if (ref !== undefined) {
-      this.#questions.settle(ref, () => this.#connection.route.questions.check(answer, ref))
-    }
-    return ref !== undefined
+    if (ref === undefined) return false
+    const { questions } = this.#connection.route
+    // A message may merely mention a request, for example to report progress.
+    const expectsRefField = this.#pendingInRefField.has(ref) || !this.#hasCustomRefs
+    if (expectsRefField && !hasRefField(answer, ref) && questions.isOrdinary(answer)) return false
+    this.#questions.settle(ref, () => questions.check(answer, ref))
+    return true
   }
 
   /** Rejects all pending and future requests, because the connection is closing. */

@@ -1,48 +1,114 @@
-import type { QuestionCodec } from '../connection/route-context.ts'
-import { FST_WEBSOCK_NO_ANSWER, FST_WEBSOCK_UNSENDABLE } from '../errors.ts'
 import type { AnyCodec } from '../../wire/codec.ts'
 import type { OutgoingFrame } from '../../wire/frame.ts'
+import type { QuestionCodec } from '../connection/route-context.ts'
+import { FST_WEBSOCK_NO_ANSWER, FST_WEBSOCK_UNSENDABLE } from '../errors.ts'
+import { hasRefField } from '../questions.ts'
 import { Mismatch, type Check } from './check.ts'
-import type { buildEncodeWith } from './encode.ts'
+import type { Encode, EncodeWith } from './encode.ts'
 import { buildSplit } from './split.ts'
 
+/*
+ * The library adds `ref` to questions and expects it in answers, but the user's schemas may require
+ * that field, forbid it or not mention it. In a union, this can differ from member to member. So a
+ * message is tried with and without `ref`, and the result that keeps more of its content wins.
+ */
+
 interface QuestionOptions {
-  readonly codec: AnyCodec
+  readonly decoder: AnyCodec
   readonly json: boolean
-  readonly encode: (message: unknown) => OutgoingFrame
-  readonly encodeWith: ReturnType<typeof buildEncodeWith>
+  readonly encode: Encode
+  readonly encodeWith: EncodeWith | undefined
   /** Validates answers. Undefined when the route has neither `answer` nor `receive`. */
+  readonly checkAnswer: Check | undefined
+  /** Validates ordinary messages. Undefined without `receive`. */
   readonly check: Check | undefined
 }
 
+const acceptAll: Check = (message) => message
+
 /** Builds the functions with which `ws.ask` encodes a question and reads its answer. */
 export function buildQuestions (options: QuestionOptions): QuestionCodec {
-  const { codec, check = (answer) => answer } = options
+  const { decoder, checkAnswer = acceptAll, check = acceptAll } = options
   return {
     encode: (question, ref) => encodeQuestion(question, ref, options),
-    split: buildSplit(codec),
+    split: buildSplit(decoder),
     check (answer, ref) {
-      const { ref: own, ...rest } = answer as { readonly ref?: unknown }
-      const hasField = !Array.isArray(answer) && String(own) === ref
-      let checked = check(hasField ? rest : answer)
-      // A schema may name the field `ref`, or allow only the fields that it names.
-      const isAboutRef = checked instanceof Mismatch && /\bref\b/.test(checked.message)
-      if (hasField && isAboutRef) checked = check(answer)
-      if (!(checked instanceof Mismatch)) return checked
-      throw new FST_WEBSOCK_NO_ANSWER(`it sent one that does not match: ${checked.message}`)
+      const result = hasRefField(answer, ref)
+        ? checkEitherWay(answer as object, checkAnswer)
+        : checkAnswer(answer)
+      if (!(result instanceof Mismatch)) return result
+      throw new FST_WEBSOCK_NO_ANSWER(`it sent one that does not match: ${result.message}`)
+    },
+    isOrdinary (message) {
+      try {
+        if (!(checkAnswer(message) instanceof Mismatch)) return false
+        // The `ref` of a client's request is not part of its schema either.
+        const hasRef = Object.hasOwn(message as object, 'ref')
+        const result = hasRef ? checkEitherWay(message as object, check) : check(message)
+        return !(result instanceof Mismatch)
+      } catch {
+        // An async validator. Treated as an answer, the message makes `ws.ask` report that.
+        return false
+      }
     }
   }
 }
 
-function encodeQuestion (
-  question: unknown, ref: string, { json, encode, encodeWith }: QuestionOptions
-): OutgoingFrame {
-  const hasField = (question as { ref?: unknown } | null | undefined)?.ref === ref
-  // A `send` schema need not name the field `ref`.
-  const finish = hasField ? encodeWith?.(question, 'ref') : undefined
-  const frame = finish?.(json ? undefined : ref) ?? encode(question)
+function checkEitherWay (message: object, check: Check): unknown {
+  const content = omitRef(message)
+  const withoutRef = check(content)
+  const isValid = !(withoutRef instanceof Mismatch)
+  if (isValid && countFields(withoutRef) >= countFields(content)) return withoutRef
+  const withRef = check(message)
+  if (!(withRef instanceof Mismatch)) {
+    return isValid && countFields(withoutRef) >= countFields(withRef) ? withoutRef : withRef
+  }
+  if (!(withoutRef instanceof Mismatch) || withoutRef.message === withRef.message) return withoutRef
+  return new Mismatch(`${withoutRef.message} (without its ref); ${withRef.message} (with it)`)
+}
+
+function omitRef (message: object): object {
+  const { ref, ...content } = message as { readonly ref?: unknown }
+  return content
+}
+
+/** Counts the fields other than `ref`. */
+function countFields (message: unknown): number {
+  return Object.keys(Object(message) as object).filter((name) => name !== 'ref').length
+}
+
+function encodeQuestion (question: unknown, ref: string, options: QuestionOptions): OutgoingFrame {
+  const { json, encode, encodeWith } = options
+  const isObjectForm = (question as { ref?: unknown } | null | undefined)?.ref === ref
+  if (isObjectForm && encodeWith !== undefined) {
+    const finish = prepareEitherWay(question as object, encodeWith, json)
+    if (!json) return finish(ref)
+    // If the schema has written the ref, perhaps as a number, it must not be added again.
+    const frame = finish(undefined)
+    return String(frame.data).includes(ref) ? frame : finish(ref)
+  }
+  const frame = encode(question)
   if (!json || String(frame.data).includes(ref)) return frame
-  if (finish !== undefined) return finish(ref)
   throw new FST_WEBSOCK_UNSENDABLE(
     'the ref is not in the JSON of the question. The `send` schema must name the field of the ref')
+}
+
+/** Applies the `send` schema. If it rejects both forms, throws the error of the one with `ref`. */
+function prepareEitherWay (
+  question: object, encodeWith: EncodeWith, json: boolean
+): ReturnType<EncodeWith> {
+  const errors: unknown[] = []
+  const candidates = [question, omitRef(question)].flatMap((form) => {
+    try {
+      const finish = encodeWith(form, 'ref')
+      const { data } = finish('')
+      return [{ finish, size: json ? countFields(JSON.parse(String(data))) : data.length }]
+    } catch (error) {
+      errors.push(error)
+      return []
+    }
+  })
+  const [best] = candidates.sort((a, b) => b.size - a.size)
+  if (best === undefined) throw errors[0]
+  return best.finish
 }

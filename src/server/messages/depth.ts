@@ -1,0 +1,151 @@
+import type { AnyCodec } from '../../wire/codec.ts'
+import { ignoreRejection, isThenable } from '../foreign-value.ts'
+
+/*
+ * Parsers accept far deeper nesting than recursive serializers can write. Without a limit, one
+ * client could send a message that closes every connection to which the handler relays it.
+ */
+
+/** Codecs are assumed to encode at least this depth, and are only tested for deeper messages. */
+const SAFE_DEPTH = 32
+/** Handlers usually wrap what they relay, as in `{ event: 'said', data: [message] }`. */
+const WRAPPING_DEPTH = 8
+const SMALL_LEVEL = 64
+
+export interface DepthLimit {
+  /** The option `maxMessageDepth`. */
+  readonly max: number
+  /** The custom codecs with which the route sends. */
+  readonly encoders: readonly AnyCodec[]
+}
+
+/**
+ * Returns a codec that throws a RangeError when it decodes a message that is nested too deeply.
+ *
+ * @param isJson True for the default JSON codec, whose text shows when a message is shallow.
+ */
+export function limitDepth (codec: AnyCodec, isJson: boolean, limit: DepthLimit): AnyCodec {
+  const checkDepth = buildCheckDepth(limit, isJson)
+  const shallowDepth = limit.encoders.length === 0 ? limit.max : Math.min(limit.max, SAFE_DEPTH)
+  const limited: AnyCodec = {
+    opcode: codec.opcode,
+    encode: (message) => codec.encode(message),
+    decode (data) {
+      const message = codec.decode?.(data)
+      if (!isJson || mayExceed(data, shallowDepth)) checkDepth(message)
+      return message
+    }
+  }
+  if (codec.decodeAll === undefined) return limited
+  return {
+    ...limited,
+    decodeAll (data) {
+      const messages = codec.decodeAll?.(data) as Iterable<unknown>
+      // A result that is not iterable is reported by the caller.
+      const isIterable = typeof messages === 'object' && Symbol.iterator in Object(messages)
+      return isIterable ? checkEach(messages, checkDepth) : messages
+    }
+  }
+}
+
+function * checkEach (
+  messages: Iterable<unknown>, check: (message: unknown) => void
+): Iterable<unknown> {
+  for (const message of messages) {
+    check(message)
+    yield message
+  }
+}
+
+/** Each level of JSON needs an opening and a closing bracket, so most texts need no inspection. */
+function mayExceed (json: string, depth: number): boolean {
+  if (json.length <= 2 * depth) return false
+  let brackets = 0
+  for (const bracket of '[{') {
+    for (let at = json.indexOf(bracket); at !== -1; at = json.indexOf(bracket, at + 1)) {
+      if (++brackets > depth) return true
+    }
+  }
+  return false
+}
+
+function buildCheckDepth (
+  { max, encoders }: DepthLimit, isTree: boolean
+): (message: unknown) => void {
+  let encodable: number | undefined
+  return (message) => {
+    const depth = measureDepth(message, max + 1, isTree)
+    if (depth > max) {
+      throw new RangeError(`a message is nested more than ${max} levels deep (maxMessageDepth)`)
+    }
+    if (depth <= SAFE_DEPTH) return
+    encodable ??= Math.min(...encoders.map((codec) => findEncodableDepth(codec, max)))
+    if (depth <= encodable) return
+    throw new RangeError(`a message is nested more than ${encodable} levels deep, so the route's ` +
+      'codec could not encode it again: raise the depth limit of the encoder')
+  }
+}
+
+/**
+ * Counts the levels of objects and arrays, up to `stopAt`, without recursion.
+ *
+ * @param isTree False when the value may have cycles or shared parts, which some codecs decode.
+ */
+function measureDepth (message: unknown, stopAt: number, isTree: boolean): number {
+  let level = isContainer(message) ? [message] : []
+  let seen: Set<object> | undefined
+  let depth = 0
+  for (; level.length > 0 && depth < stopAt; depth++) {
+    // Small messages are done before they would need the set.
+    if (!isTree && (depth > SAFE_DEPTH || level.length > SMALL_LEVEL)) seen ??= new Set()
+    const next: object[] = []
+    for (const container of level) {
+      if (seen?.has(container) === true) continue
+      seen?.add(container)
+      addChildren(container, next)
+    }
+    level = next
+  }
+  return depth
+}
+
+function isContainer (value: unknown): value is object {
+  return typeof value === 'object' && value !== null && !ArrayBuffer.isView(value)
+}
+
+function addChildren (container: object, children: object[]): void {
+  if (Array.isArray(container) || container instanceof Set) {
+    for (const item of container) if (isContainer(item)) children.push(item)
+  } else if (container instanceof Map) {
+    addChildren([...container.keys(), ...container.values()], children)
+  } else {
+    for (const key in container) {
+      const value = (container as Record<string, unknown>)[key]
+      if (isContainer(value)) children.push(value)
+    }
+  }
+}
+
+/** An encoder may have a lower limit of its own: that of @msgpack/msgpack is 100 by default. */
+function findEncodableDepth (codec: AnyCodec, max: number): number {
+  const canEncode = (depth: number): boolean => {
+    let nested: unknown = 0
+    for (let level = 0; level < depth + WRAPPING_DEPTH; level++) nested = [nested]
+    try {
+      const encoded: unknown = codec.encode(nested)
+      if (isThenable(encoded)) ignoreRejection(encoded)
+      return true
+    } catch {
+      return false
+    }
+  }
+  // A codec that rejects even shallow arrays only encodes its own protocol, which tells us nothing.
+  if (canEncode(max) || !canEncode(0)) return max
+  let [works, fails] = [0, max]
+  while (fails - works > 1) {
+    const middle = Math.floor((works + fails) / 2)
+    if (canEncode(middle)) works = middle
+    else fails = middle
+  }
+  return Math.max(works, SAFE_DEPTH)
+}
