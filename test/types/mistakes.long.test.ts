@@ -13,7 +13,7 @@ const paths = readdirSync(folder).map((name) => join(folder, name))
  * name, and the last line, which says what is wrong.
  */
 const MISTAKE = /^\/\/ (.+)\n[^]*?^\/\* ([^]*?) \*\/$/gm
-const MAX_LINES = 10
+const MAX_LINES = 12
 
 /** A regression alarm with headroom: more instantiations make users' editors slower. */
 const MAX_INSTANTIATIONS = 550_000

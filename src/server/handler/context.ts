@@ -25,7 +25,10 @@ export type Messages<Send> =
 // which should be `Send` and not the ping. TypeScript 6 sorts members by creation time, and this
 // generic type is created after `Send`. TypeScript 7 sorts intersections after object types.
 // eslint-disable-next-line @typescript-eslint/no-unused-vars -- see above
-interface PingOf<Send> { readonly opcode: 'ping' }
+interface PingOf<Send> {
+  /** The kind of frame. */
+  readonly opcode: 'ping'
+}
 
 /**
  * The first argument of `ws.ask`: a message, to which the library adds a `ref` field (a correlation
@@ -192,26 +195,39 @@ export interface InitContext<in Send, in Info, out Answer = unknown>
    * init: ({ params }, ws) => ws.ok({ room: params.room, count: 0 })
    */
   readonly ok: <State>(state: State) => Ok<State>
-  /**
-   * Creates the result that sends messages, and optionally sets the initial state. It has no
-   * effect unless `init` returns it.
-   *
-   * @example
-   * init: (_args, ws) => ws.push({ event: 'welcome' }, { count: 0 })
-   */
+  /** Creates the result that sends messages, and optionally sets the initial state. */
   readonly push: {
+    /**
+     * Creates the result that sends messages and sets no state. It has no effect unless `init`
+     * returns it.
+     *
+     * @example
+     * init: (_args, ws) => ws.push({ event: 'welcome' })
+     */
     (messages: Messages<Send>): Push<never>
+    /**
+     * Creates the result that sends messages and sets the initial state. It has no effect unless
+     * `init` returns it.
+     *
+     * @example
+     * init: (_args, ws) => ws.push({ event: 'welcome' }, { count: 0 })
+     */
     <State>(messages: Messages<Send>, state: State): Push<State>
   }
-  /**
-   * Creates the result that sends `messages`, if any, and closes the connection. It has no effect
-   * unless `init` returns it. Without `state`, `terminate` receives undefined as the state.
-   *
-   * @example
-   * if (room === undefined) return ws.stop('normal', [4404, 'no such room'])
-   */
+  /** Creates the result that closes the connection. */
   readonly stop: {
+    /**
+     * Creates the result that sends `messages`, if any, and closes the connection. It has no effect
+     * unless `init` returns it. `terminate` receives undefined as the state.
+     *
+     * @example
+     * if (room === undefined) return ws.stop('normal', [4404, 'no such room'])
+     */
     (reason?: StopReason, detail?: CloseDetail, messages?: Messages<Send>): Stop<never>
+    /**
+     * Creates the result that sends `messages`, if any, and closes the connection. It has no effect
+     * unless `init` returns it. `terminate` receives `state`.
+     */
     <State>(
       reason: StopReason,
       detail: CloseDetail | undefined,

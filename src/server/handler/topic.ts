@@ -87,7 +87,9 @@ export function resolveKeep (name: string, keep: Keep): Required<Keep> {
 /** A plain or kept topic with the type of its messages. `Kept` is `Keep` for a kept topic. */
 export interface BroadcastTopic<out Message, out Kept> {
   readonly [kTypes]: { readonly message: Message }
+  /** The name of the topic. */
   readonly name: string
+  /** The retention, if the topic is kept. */
   readonly keep?: Kept
 }
 

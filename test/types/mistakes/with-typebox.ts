@@ -21,7 +21,7 @@ app.get('/', {
   schema: chat,
   websocketHandler: { on: { event: { leave: (_message, _state, ws) => ws.stop() } } }
 })
-/* 3:29 Property 'say' is missing in type '{ leave: (_message: NoInfer<{ event: "leave"; }>, _state: any, ws: NoInfer<Context<{ event: "said"; text: string; }, unknown, any, unknown>>) => Stop<any>; }' but required in type '{ readonly say: Callback<{ event: "say"; text: string; }, any, Context<{ event: "said"; text: string; }, unknown, any, unknown>>; readonly leave: Callback<{ event: "leave"; }, any, Context<{ event: "said"; text: string; }, unknown, any, unknown>>; }'. */
+/* 3:29 Property 'say' is missing in type '{ leave: (_message: NoInfer<{ event: "leave"; }>, _state: any, ws: NoInfer<Context<{ event: "said"; text: string; }, unknown, any, unknown>>) => Stop<any>; }' but required in type '{ readonly say: EventCallback<{ event: "say"; text: string; }, any, Context<{ event: "said"; text: string; }, unknown, any, unknown>, {}, {}, "say">; readonly leave: EventCallback<{ event: "leave"; }, ... 4 more ..., "leave">; }'. */
 
 // message as result
 app.get('/', { schema: chat, websocketHandler: { handleIn: () => ({ event: 'said', text: 'x' }) } })
@@ -36,11 +36,11 @@ app.get('/', {
   schema: { websocket: { recieve: Type.String() } },
   websocketHandler: { handleIn: () => {} }
 })
-/* 2:26 Object literal may only specify known properties, but 'recieve' does not exist in type '{ receive?: unknown; send?: unknown; info?: unknown; answer?: unknown; }'. Did you mean to write 'receive'? */
+/* 2:26 Object literal may only specify known properties, but 'recieve' does not exist in type '{ receive?: unknown; send?: unknown; info?: unknown; answer?: unknown; replies?: object | undefined; joins?: object | undefined; }'. Did you mean to write 'receive'? */
 
 // on without schema
 app.get('/', { websocketHandler: { on: { event: { say: () => {} } } } })
-/* 1:42 Object literal may only specify known properties, and 'event' does not exist in type 'FullEventMap<RawMessage, any, Context<RawSend, unknown, any, unknown>>'. */
+/* 1:42 Object literal may only specify known properties, and 'event' does not exist in type 'FullEventMap<RawMessage, any, Context<RawSend, unknown, any, unknown>, {}, {}>'. */
 
 // optional in push
 app.get('/', {
