@@ -1,7 +1,10 @@
+import { Redis as Ioredis } from 'ioredis'
 import { createClient, createSentinel } from 'redis'
-import { createSentinel as createSentinel5 } from 'redis5'
+import { createClient as createClient5, createSentinel as createSentinel5 } from 'redis5'
 import t from 'tap'
-import { redisEngine, type RedisEngineOptions } from '../../src/engines/redis-engine.ts'
+import {
+  redisEngine, type NodeRedisClient, type RedisEngineOptions
+} from '../../src/engines/redis-engine.ts'
 import { EngineNode } from '../../src/testing/engines/node.ts'
 import { createRedis, startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
@@ -14,9 +17,9 @@ const skip = skipWithout('redis-server')
 // Each test has its own broker, and mostly waits.
 t.jobs = 4
 
-// Earlier major versions run only in the long run.
+// Earlier major versions run only in `test:long`.
 for (const kind of REDIS_CLIENTS.filter(({ name }) => LONG || name.endsWith('6'))) {
-  void t.test(`an engine over ${kind.name}`, { skip }, async (t) => {
+  void t.test(`an engine on ${kind.name}`, { skip }, async (t) => {
     const { port } = await startRedis(t)
     const admin = await connectAdmin(t, port)
     await t.test('has two connections of its own, and leaves the client unchanged', async (t) => {
@@ -46,7 +49,7 @@ for (const kind of REDIS_CLIENTS.filter(({ name }) => LONG || name.endsWith('6')
       t.strictSame(node.turns, ['down', 'up'])
     })
 
-    await t.test('is down while a changed password is refused, and then up', async (t) => {
+    await t.test('is down while its password is rejected, then recovers', async (t) => {
       const client = kind.create(port)
       const node = await startEngine(t, redisEngine(client))
       await node.subscribe('topic')
@@ -63,7 +66,7 @@ for (const kind of REDIS_CLIENTS.filter(({ name }) => LONG || name.endsWith('6')
 
     for (const sharded of [false, true]) {
       const mode = sharded ? 'sharded' : 'plain'
-      await t.test(`subscribes to nothing by itself after a loss, ${mode}`, async (t) => {
+      await t.test(`restores no subscription after a reconnect, ${mode}`, async (t) => {
         const node = await startEngine(t, redisEngine(kind.create(port), { sharded }))
         const channels = async (): Promise<string[]> =>
           (await admin.ask<string[]>('PUBSUB', sharded ? 'SHARDCHANNELS' : 'CHANNELS')).sort()
@@ -76,14 +79,14 @@ for (const kind of REDIS_CLIENTS.filter(({ name }) => LONG || name.endsWith('6')
       })
     }
 
-    await t.test('does not send a publication again that may have been delivered', async (t) => {
+    await t.test('does not resend a publication that may have been delivered', async (t) => {
       const proxy = await startProxy(t, port)
       const subscriber = await startEngine(t, redisEngine(kind.create(port)))
       const publisher = await startEngine(t, redisEngine(kind.create(proxy.port)))
       await assertSentOnce(t, subscriber, publisher, proxy)
     })
 
-    await t.test('leaves no connection behind when it is stopped at any moment', async (t) => {
+    await t.test('leaks no connection, whenever it is stopped', async (t) => {
       for (let turns = 0; turns < 30; turns++) {
         const node = new EngineNode(redisEngine(kind.create(port)))
         await node.engine.start(node)
@@ -93,7 +96,7 @@ for (const kind of REDIS_CLIENTS.filter(({ name }) => LONG || name.endsWith('6')
       await admin.until(() => admin.countOthers(), (count) => count === 0)
     })
 
-    await t.test('reaches engines over other clients, but not with another prefix', async (t) => {
+    await t.test('reaches engines on other clients only with the same prefix', async (t) => {
       for (const sharded of [false, true]) {
         const start = (each: typeof kind, options = {}, prefix = 'websock:') =>
           startEngine(t, redisEngine(each.create(port, options), { sharded, prefix }))
@@ -116,7 +119,35 @@ for (const kind of REDIS_CLIENTS.filter(({ name }) => LONG || name.endsWith('6')
   })
 }
 
-void t.test('an invalid client or option is refused by name', async (t) => {
+void t.test('stringNumbers of ioredis does not cut a replay short', { skip }, async (t) => {
+  const { port } = await startRedis(t)
+  const client = new Ioredis(port, '127.0.0.1', { lazyConnect: true, stringNumbers: true })
+  const { log } = await startEngine(t, redisEngine(client))
+  const keep = { messages: 10, ms: 60_000 }
+  for (let i = 0; i < 5; i++) await log.append('k:a', Buffer.alloc(600_000), keep)
+  t.equal((await log.read('k:a', undefined, 10)).entries.length, 5)
+})
+
+const COMMAND_DEFAULTS: Readonly<Record<string, (url: string) => NodeRedisClient>> = {
+  'asap of redis 6': (url) => createClient({ url, commandOptions: { asap: true } }),
+  'asap of redis 5': (url) => createClient5({ url, commandOptions: { asap: true } }),
+  'asap()': (url) => createClient({ url }).asap(),
+  'an abortSignal': (url) => createClient({ url }).withAbortSignal(AbortSignal.abort()),
+  commandsQueueMaxLength: (url) => createClient({ url, commandsQueueMaxLength: 10 })
+}
+for (const [name, create] of Object.entries(COMMAND_DEFAULTS)) {
+  void t.test(`${name} neither reorders nor drops publications`, { skip }, async (t) => {
+    const { port } = await startRedis(t)
+    const node = await startEngine(t, redisEngine(create(`redis://127.0.0.1:${port}`)))
+    await node.subscribe('topic')
+    const numbers = [...Array(50).keys()]
+    await Promise.all(numbers.map((n) => node.publish('topic', n)))
+    await node.receives(numbers.length)
+    t.strictSame(node.numbers, numbers)
+  })
+}
+
+void t.test('redisEngine throws for an invalid client or option', async (t) => {
   const client = createClient()
   const sentinel5 = createSentinel5({ name: 'main', sentinelRootNodes: [] })
   const kinds = new RegExp('a client or cluster of `redis` 5 or 6, a sentinel of `redis` 6, ' +
@@ -147,7 +178,7 @@ void t.test('an invalid client or option is refused by name', async (t) => {
   redisEngine(client, { sharded: false, prefix: '' })
 })
 
-void t.test('a client of an unsupported version is down, with the reason', async (t) => {
+void t.test('an unsupported client version reports down with the reason', async (t) => {
   const nothing = (): void => {}
   const sentinel = createSentinel({ name: 'main', sentinelRootNodes: [] })
   Object.defineProperty(sentinel, '_execute', { value: undefined })

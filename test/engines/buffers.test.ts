@@ -1,0 +1,165 @@
+import { once } from 'node:events'
+import { readdirSync } from 'node:fs'
+import { connect } from 'node:net'
+import { join } from 'node:path'
+import { createClient } from 'redis'
+import t from 'tap'
+import { localEngine } from '../../src/engines/local-engine.ts'
+import { encodeFrame, frameTypes } from '../../src/engines/local/frames.ts'
+import { natsEngine } from '../../src/engines/nats-engine.ts'
+import { redisEngine } from '../../src/engines/redis-engine.ts'
+import type { Engine, EngineLog } from '../../src/index.ts'
+import { MemoryNetwork } from '../../src/testing/engines/index.ts'
+import { createFolder, startNats, startRedis } from '../helpers/brokers.ts'
+import { skipWithout } from '../helpers/browser.ts'
+import { openNats, startEngine } from '../helpers/engines.ts'
+import { exhaustBufferPool, KIB, MIB, retainedBy } from '../helpers/memory.ts'
+import { REDIS_CLIENTS } from '../helpers/redis-clients.ts'
+import type { Teardown } from '../helpers/server.ts'
+import { skipWithoutSqlite } from '../helpers/sqlite.ts'
+import { turns, until } from '../helpers/until.ts'
+import { Database } from './local-nodes.ts'
+import { KEEP } from './logs.ts'
+
+interface Kind {
+  readonly name: string
+  readonly skip: string | false
+  readonly hasLog: boolean
+  /** Starts a broker, and returns a factory of engines for it. */
+  start (t: Teardown): Promise<() => Engine | Promise<Engine>>
+}
+
+const KINDS: readonly Kind[] = [
+  {
+    name: 'MemoryNetwork',
+    skip: false,
+    hasLog: true,
+    async start () {
+      const network = new MemoryNetwork({ log: true })
+      return () => network.createEngine()
+    }
+  },
+  {
+    name: 'localEngine',
+    skip: skipWithoutSqlite,
+    hasLog: true,
+    async start (t) {
+      const folder = createFolder(t)
+      return () => localEngine(folder, { Database })
+    }
+  },
+  {
+    name: 'natsEngine',
+    skip: skipWithout('nats-server'),
+    hasLog: false,
+    async start (t) {
+      const { port } = await startNats(t)
+      return async () => natsEngine(await openNats(t, port))
+    }
+  },
+  ...REDIS_CLIENTS.filter(({ name }) => name.endsWith('6')).map(({ name, create }): Kind => ({
+    name: `redisEngine with ${name}`,
+    skip: skipWithout('redis-server'),
+    hasLog: true,
+    async start (t) {
+      const { port } = await startRedis(t)
+      return () => redisEngine(create(port))
+    }
+  }))
+]
+
+const FILLS = [1, 2, 3, 4, 5, 6]
+const EXPECTED = FILLS.map((fill) => [fill])
+
+/** Returns the distinct byte values of a payload. */
+const valuesOf = ({ payload }: { payload: Uint8Array }): number[] => [...new Set(payload)]
+
+for (const { name, skip, hasLog, start } of KINDS) {
+  void t.test(name, { skip }, async (t) => {
+    const createEngine = await start(t)
+    const subscriber = await startEngine(t, await createEngine())
+    const { engine } = await startEngine(t, await createEngine())
+    const buffer = Buffer.alloc(64 * KIB)
+
+    await t.test('the caller may reuse its buffer when publish() returns', async (t) => {
+      await subscriber.subscribe('topic')
+      await Promise.all(FILLS.map((fill) => engine.publish('topic', buffer.fill(fill))))
+      await subscriber.receives(FILLS.length)
+      t.strictSame(subscriber.received.map(valuesOf), EXPECTED)
+    })
+
+    if (!hasLog) return
+    await t.test('the caller may reuse its buffer when an append returns', async (t) => {
+      const log = engine.log as Required<EngineLog>
+      await Promise.all(FILLS.map((fill) => fill % 2 === 0
+        ? log.append('k:a', buffer.fill(fill), KEEP)
+        : log.appendOnce('k:a', 'me', [{ number: fill, payload: buffer.fill(fill) }], KEEP)))
+      t.strictSame((await log.read('k:a', undefined, 10)).entries.map(valuesOf), EXPECTED)
+    })
+  })
+}
+
+/** A small payload that is the only live view of its buffer pool. */
+function pooledPayload (): Buffer {
+  exhaustBufferPool()
+  return Buffer.from('x'.repeat(100))
+}
+
+void t.test('publications to a frozen Redis do not pin buffer pools', {
+  skip: skipWithout('redis-server')
+}, async (t) => {
+  const broker = await startRedis(t)
+  const client = createClient({ url: `redis://127.0.0.1:${broker.port}` })
+  const { engine } = await startEngine(t, redisEngine(client))
+  await broker.freeze()
+  // Fills the socket, so that the client has to queue what follows.
+  const published = [engine.publish('topic', Buffer.alloc(8 * MIB))]
+  await turns()
+  const count = 2_000
+  const retained = await retainedBy(() => {
+    for (let i = 0; i < count; i++) published.push(engine.publish('topic', pooledPayload()))
+  })
+  t.ok(retained < count * 5 * KIB, `${Math.round(retained / count)} bytes for each publication`)
+  broker.thaw()
+  await Promise.allSettled(published)
+})
+
+void t.test('the history of a MemoryNetwork does not pin buffer pools', async (t) => {
+  const { log } = await startEngine(t, new MemoryNetwork({ log: true }).createEngine())
+  const keep = { ...KEEP, messages: 2_000 }
+  const retained = await retainedBy(async () => {
+    for (let i = 0; i < keep.messages; i++) await log.append('k:a', pooledPayload(), keep)
+  })
+  t.ok(retained < keep.messages * 2 * KIB, `${retained} bytes are retained`)
+})
+
+for (const payloadBytes of [200, 5 * KIB, MIB]) {
+  void t.test(`a stalled peer holds 32 MiB of ${payloadBytes}-byte publications`, async (t) => {
+    const folder = createFolder(t)
+    const { engine } = await startEngine(t, localEngine(folder))
+    const peer = connect(join(folder, readdirSync(folder)[0] as string))
+    t.teardown(() => peer.destroy())
+    peer.write(encodeFrame(frameTypes.subscribe, 't'))
+    await once(peer, 'data')
+    peer.pause()
+    const payload = Buffer.alloc(payloadBytes)
+    const publish = async (totalBytes: number): Promise<void> => {
+      const count = totalBytes / encodeFrame(frameTypes.publication, 't', payload).length
+      const published: Array<Promise<void>> = []
+      for (let i = 1; i <= count; i++) {
+        if (i % 16 === 0) exhaustBufferPool()
+        published.push(engine.publish('t', payload))
+        if (i % 1_000 === 0) await Promise.all(published.splice(0))
+      }
+      await Promise.all(published)
+    }
+
+    const belowLimit = await retainedBy(() => publish(31 * MIB))
+    t.ok(belowLimit > 28 * MIB && belowLimit < 36 * MIB, `${belowLimit / MIB} MiB are retained`)
+
+    const aboveLimit = await retainedBy(() => publish(4 * MIB))
+    t.ok(aboveLimit < -24 * MIB, 'above the limit, the memory is released')
+    peer.resume()
+    await until(() => peer.closed, 'the peer is disconnected')
+  })
+}

@@ -1,0 +1,176 @@
+import { execFileSync } from 'node:child_process'
+import { symlinkSync } from 'node:fs'
+import { join as pathOf } from 'node:path'
+import Fastify from 'fastify'
+import { createClient } from 'redis'
+import t, { type Test } from 'tap'
+import type * as Local from '../../src/engines/local-engine.ts'
+import type * as Redis from '../../src/engines/redis-engine.ts'
+import type * as Websock from '../../src/index.ts'
+import { snapshotRedis } from '../engines/logs.ts'
+import { createFolder, startRedis } from '../helpers/brokers.ts'
+import { skipWithout } from '../helpers/browser.ts'
+import { connect } from '../helpers/client.ts'
+import { hear, type Joined } from '../helpers/kept-rooms.ts'
+import { connectAdmin } from '../helpers/redis-clients.ts'
+import { DATABASES, skipWithoutSqlite } from '../helpers/sqlite.ts'
+import { until } from '../helpers/until.ts'
+
+// Nodes of 0.4.0 and of today's source share one Redis or one SQLite file.
+
+const ROOT = pathOf(__dirname, '../..')
+const KEEP = { messages: 20_000, ms: 600_000 }
+/** Exactly what the documentation of 0.4.0 tells operators to permit. */
+const ACL_OF_0_4_0 = [
+  '&websock:*', '~websock:log:*', '+ping', '+info', '+publish', '+subscribe', '+unsubscribe',
+  '+eval', '+time', '+get', '+set', '+del', '+pexpire', '+xadd', '+xtrim', '+xrange', '+xrevrange'
+]
+
+type Release = typeof Websock & typeof Redis & typeof Local
+type CreateEngine = (release: Release) => Websock.Engine
+
+function load (root: string): Release {
+  const entries = ['index', 'engines/redis-engine', 'engines/local-engine']
+  return Object.assign({}, ...entries.map((entry) => require(pathOf(root, `src/${entry}.ts`))))
+}
+
+function checkOut (commit: string): string {
+  const folder = createFolder(t)
+  const input = execFileSync('git', ['archive', commit, 'src'], { cwd: ROOT, maxBuffer: 2 ** 28 })
+  execFileSync('tar', ['x'], { cwd: folder, input })
+  symlinkSync(pathOf(ROOT, 'node_modules'), pathOf(folder, 'node_modules'))
+  return folder
+}
+
+const OLD = load(checkOut('3091a65'))
+const NEW = load(ROOT)
+
+async function startNode (t: Test, release: Release, createEngine: CreateEngine) {
+  const room = release.topic('room', { keep: KEEP })
+  const problems: string[] = []
+  const stream = { write: (line: string) => { problems.push(line) } }
+  const app = Fastify({ logger: { level: 'warn', stream } })
+  t.teardown(() => app.close())
+  await app.register(release.default, { engine: createEngine(release) })
+  app.get('/', {
+    schema: {
+      querystring: release.typed<{ since: string }>(),
+      websocket: { send: release.typed<object>() }
+    },
+    websocketHandler: {
+      async init ({ query }, ws) {
+        const { since } = query as { since: string }
+        return ws.push(await ws.follow(room, since, { last: 10 }))
+      }
+    }
+  })
+  const url = (await app.listen({ host: '127.0.0.1', port: 0 })).replace('http', 'ws')
+  await app.websock.engineReady()
+
+  const broadcast = (n: number) => app.websock.broadcast(room, { n }, { id: `${n}` })
+  /** Broadcasts the numbers from `first` on, and returns their positions. */
+  const broadcastMany = async (first: number, count: number) => {
+    const positions: Array<string | undefined> = []
+    for (let n = first; n < first + count; n += 100) {
+      positions.push(...await Promise.all(Array.from({ length: 100 }, (_, i) => broadcast(n + i))))
+    }
+    return positions
+  }
+  const follow = async (since = '') => {
+    const client = await connect(t, `${url}/?since=${since}`)
+    return Object.assign(client, { joined: await client.nextJson<Joined>() })
+  }
+  const clearHistory = () => app.websock.clearHistory(room)
+  return { broadcast, broadcastMany, follow, clearHistory, problems }
+}
+
+async function startRedisWithAcl (t: Test) {
+  const { port } = await startRedis(t)
+  const admin = await connectAdmin(t, port)
+  await admin.ask('ACL', 'SETUSER', 'app', 'on', '>secret', ...ACL_OF_0_4_0)
+  const createEngine: CreateEngine = (release) =>
+    release.redisEngine(createClient({ url: `redis://app:secret@127.0.0.1:${port}` }))
+  return { admin, createEngine }
+}
+
+async function startSqlite (t: Test) {
+  const folder = createFolder(t)
+  const [Database] = DATABASES.values()
+  const createEngine: CreateEngine = (release) => release.localEngine(folder, { Database })
+  return { createEngine }
+}
+
+for (const { name, skip, start } of [
+  { name: 'Redis', skip: skipWithout('redis-server'), start: startRedisWithAcl },
+  { name: 'SQLite', skip: skipWithoutSqlite, start: startSqlite }
+]) {
+  for (const [direction, from, to] of [['upgrade', OLD, NEW], ['rollback', NEW, OLD]] as const) {
+    void t.test(`${name}, ${direction}: positions and messages carry over`, { skip }, async (t) => {
+      const { createEngine } = await start(t)
+      const before = await startNode(t, from, createEngine)
+      const since = await before.broadcast(1)
+      await before.broadcast(2)
+      const after = await startNode(t, to, createEngine)
+      const clients = [await before.follow(since), await after.follow(since)]
+      await after.broadcast(3)
+      await before.broadcast(4)
+      for (const client of clients) t.strictSame(await hear(client, 3), [2, 3, 4])
+      t.strictSame([...before.problems, ...after.problems], [])
+    })
+
+    void t.test(`${name}, ${direction}: the newest 1,000 ids carry over`, { skip }, async (t) => {
+      const { createEngine } = await start(t)
+      const positions = await (await startNode(t, from, createEngine)).broadcastMany(0, 5_000)
+      const after = await startNode(t, to, createEngine)
+      t.strictSame(await after.broadcastMany(4_000, 1_000), positions.slice(4_000))
+    })
+  }
+
+  void t.test(`${name}: ids of 0.4.0 stay known after many new ones`, { skip }, async (t) => {
+    const { createEngine } = await start(t)
+    const positions = await (await startNode(t, OLD, createEngine)).broadcastMany(0, 100)
+    const node = await startNode(t, NEW, createEngine)
+    await node.broadcastMany(100, 6_000)
+    t.strictSame(await node.broadcastMany(0, 100), positions)
+  })
+
+  void t.test(`${name}: clearHistory reaches the cache of a 0.4.0 node`, { skip }, async (t) => {
+    const { createEngine } = await start(t)
+    const old = await startNode(t, OLD, createEngine)
+    const node = await startNode(t, NEW, createEngine)
+    const follower = await old.follow()
+    await old.broadcast(1)
+    await hear(follower, 1)
+
+    await node.clearHistory()
+
+    t.equal((await follower.closed).code, 1012)
+    await old.broadcast(1)
+    await old.broadcast(2)
+    const again = await old.follow(follower.joined.position)
+    t.equal(again.joined.recovered, false)
+    t.strictSame(await hear(again, 1), [2], 'a retry does not restore the message')
+  })
+}
+
+void t.test('Redis: a 0.4.0 node does not delete a log that was relinked', {
+  skip: skipWithout('redis-server')
+}, async (t) => {
+  const { admin, createEngine } = await startRedisWithAcl(t)
+  const oldEngine = createEngine(OLD)
+  const newEngine = createEngine(NEW)
+  const old = await startNode(t, OLD, () => oldEngine)
+  await startNode(t, NEW, () => newEngine)
+  const follower = await old.follow()
+  await old.broadcast(1)
+  const restore = await snapshotRedis(admin)
+  const lostId = String(await old.broadcast(2)).split('.')[1] as string
+  await restore()
+
+  await (newEngine.log as Required<Websock.EngineLog>).relink('k:room', lostId)
+
+  await until(() => follower.socket.readyState === follower.socket.CLOSED, 'the follower is closed')
+  await (oldEngine.log as Websock.EngineLog).lost('k:room', lostId)
+  await old.broadcast(3)
+  t.strictSame(await hear(await old.follow(), 2), [1, 3])
+})
