@@ -75,7 +75,8 @@ export class FrameWriter {
       this.#chunkStart = 0
       this.#chunkEnd = 0
     }
-    this.#chunkEnd += frame.copy(this.#chunk, this.#chunkEnd)
+    this.#chunk.set(frame, this.#chunkEnd)
+    this.#chunkEnd += frame.length
   }
 
   #queueChunk (): void {

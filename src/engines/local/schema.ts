@@ -1,8 +1,8 @@
 import type { Prepared } from './sqlite.ts'
 
 /*
- * SQLite file format 1, which docs/engines.md describes. Processes of several releases share the
- * file during a rolling deploy, so only additive changes are possible without a new version.
+ * SQLite file format 1, which docs/reference/storage-formats.md describes. Processes of several
+ * releases share the file during a rolling deploy, so only additive changes are possible.
  *
  * The entries of a topic are numbered consecutively. The first number is the time in microseconds
  * at which its chain started, so that numbers also increase across a reset. An entry's id is
