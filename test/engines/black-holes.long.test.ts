@@ -9,16 +9,16 @@ import { measurePauses } from '../helpers/pauses.ts'
 import { startProxy, type Proxy as TcpProxy } from '../helpers/proxy.ts'
 import { connectAdmin, REDIS_CLIENTS } from '../helpers/redis-clients.ts'
 
-/** The time in which the library promises to notice a silent broker. */
-const NOTICED_MS = 10_000
+/** The documented time limit for detecting an unresponsive broker. */
+const DETECTION_MS = 10_000
 const MIB = 1024 * 1024
 
-// The tests mostly wait.
+// A black hole is a connection that stays open but drops all bytes. The tests mostly wait.
 t.jobs = 11
 
 for (const { name, create } of REDIS_CLIENTS) {
   for (const role of ['publisher', 'subscriber'] as const) {
-    void t.test(`over ${name}, a black hole on the connection of the ${role} is noticed`, {
+    void t.test(`${name}: a black hole on the ${role} connection is detected`, {
       skip: skipWithout('redis-server')
     }, async (t) => {
       const broker = await startRedis(t)
@@ -28,14 +28,14 @@ for (const { name, create } of REDIS_CLIENTS) {
       await node.subscribe('topic')
       const lines = (await admin.ask<string>('CLIENT', 'LIST')).split('\n')
         .filter((line) => (role === 'subscriber') === / sub=1 /.test(line))
-      await assertNoticed(t, node, proxy, (port) =>
+      await assertDetected(t, node, proxy, (port) =>
         lines.some((line) => line.includes(` addr=127.0.0.1:${port} `)))
     })
   }
 }
 
 for (const isFull of [false, true]) {
-  void t.test(`over NATS, a black hole ${isFull ? 'with a full socket ' : ''}is noticed`, {
+  void t.test(`NATS: a black hole ${isFull ? 'with a full socket ' : ''}is detected`, {
     skip: skipWithout('nats-server')
   }, async (t) => {
     const proxy = await startProxy(t, (await startNats(t)).port)
@@ -46,13 +46,13 @@ for (const isFull of [false, true]) {
     // More bytes than the kernel buffers.
     const published = Promise.allSettled(Array.from({ length: isFull ? 32 : 0 }, () =>
       node.engine.publish('topic', new Uint8Array(MIB))))
-    await assertNoticed(t, node, proxy)
+    await assertDetected(t, node, proxy)
     t.ok((await published).every(({ status }) => status === 'rejected'))
   })
 }
 
 for (const server of ['redis-server', 'nats-server']) {
-  void t.test(`a connection to a ${server} that carries publications slowly is kept`, {
+  void t.test(`a slow connection to ${server} does not time out`, {
     skip: skipWithout(server)
   }, async (t) => {
     const isRedis = server === 'redis-server'
@@ -60,7 +60,7 @@ for (const server of ['redis-server', 'nats-server']) {
     const node = await startEngine(t, isRedis
       ? redisEngine(REDIS_CLIENTS[0]?.create(proxy.port) as never)
       : natsEngine(await openNats(t, proxy.port, { ignoreClusterUpdates: true })))
-    // The probes wait behind them, for 10 s.
+    // At this speed, the probes are queued after the publications for 10 s.
     proxy.bytesPerMs = 3000
     await Promise.all(Array.from({ length: 32 }, () =>
       node.engine.publish('topic', new Uint8Array(MIB))))
@@ -69,7 +69,7 @@ for (const server of ['redis-server', 'nats-server']) {
 }
 
 /** Checks that the engine is down within 10 s, and up again when the proxy forwards. */
-async function assertNoticed (
+async function assertDetected (
   t: Test, node: EngineNode, proxy: TcpProxy, isSelected?: (port: number) => boolean
 ): Promise<void> {
   proxy.isClosed = true
@@ -78,7 +78,7 @@ async function assertNoticed (
   const pausedMs = measurePauses(t)
   await node.until(() => node.turns.length === 2, 'down')
   const ms = performance.now() - from
-  t.ok(ms <= NOTICED_MS + pausedMs(), `noticed after ${Math.round(ms)} ms`)
+  t.ok(ms <= DETECTION_MS + pausedMs(), `detected after ${Math.round(ms)} ms`)
   t.ok((node.silentMs[0] ?? 0) >= ms - 1, `${node.silentMs[0]} ms of silence in ${ms} ms`)
   t.match(node.reasons[0], { message: /does not answer/ })
   await assertComesBack(t, node, () => proxy.reconnect())

@@ -1,11 +1,6 @@
-import { once } from 'node:events'
-import { readdirSync } from 'node:fs'
-import { connect } from 'node:net'
-import { join } from 'node:path'
 import { createClient } from 'redis'
 import t from 'tap'
 import { localEngine } from '../../src/engines/local-engine.ts'
-import { encodeFrame, frameTypes } from '../../src/engines/local/frames.ts'
 import { natsEngine } from '../../src/engines/nats-engine.ts'
 import { redisEngine } from '../../src/engines/redis-engine.ts'
 import type { Engine, EngineLog } from '../../src/index.ts'
@@ -17,7 +12,7 @@ import { exhaustBufferPool, KIB, MIB, retainedBy } from '../helpers/memory.ts'
 import { REDIS_CLIENTS } from '../helpers/redis-clients.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { skipWithoutSqlite } from '../helpers/sqlite.ts'
-import { turns, until } from '../helpers/until.ts'
+import { turns } from '../helpers/until.ts'
 import { Database } from './local-nodes.ts'
 import { KEEP } from './logs.ts'
 
@@ -119,7 +114,8 @@ void t.test('publications to a frozen Redis do not pin buffer pools', {
   const retained = await retainedBy(() => {
     for (let i = 0; i < count; i++) published.push(engine.publish('topic', pooledPayload()))
   })
-  t.ok(retained < count * 5 * KIB, `${Math.round(retained / count)} bytes for each publication`)
+  // A pinned pool has at least 8 KiB, on top of the promises of each publication.
+  t.ok(retained < count * 8 * KIB, `${Math.round(retained / count)} bytes for each publication`)
   broker.thaw()
   await Promise.allSettled(published)
 })
@@ -132,34 +128,3 @@ void t.test('the history of a MemoryNetwork does not pin buffer pools', async (t
   })
   t.ok(retained < keep.messages * 2 * KIB, `${retained} bytes are retained`)
 })
-
-for (const payloadBytes of [200, 5 * KIB, MIB]) {
-  void t.test(`a stalled peer holds 32 MiB of ${payloadBytes}-byte publications`, async (t) => {
-    const folder = createFolder(t)
-    const { engine } = await startEngine(t, localEngine(folder))
-    const peer = connect(join(folder, readdirSync(folder)[0] as string))
-    t.teardown(() => peer.destroy())
-    peer.write(encodeFrame(frameTypes.subscribe, 't'))
-    await once(peer, 'data')
-    peer.pause()
-    const payload = Buffer.alloc(payloadBytes)
-    const publish = async (totalBytes: number): Promise<void> => {
-      const count = totalBytes / encodeFrame(frameTypes.publication, 't', payload).length
-      const published: Array<Promise<void>> = []
-      for (let i = 1; i <= count; i++) {
-        if (i % 16 === 0) exhaustBufferPool()
-        published.push(engine.publish('t', payload))
-        if (i % 1_000 === 0) await Promise.all(published.splice(0))
-      }
-      await Promise.all(published)
-    }
-
-    const belowLimit = await retainedBy(() => publish(31 * MIB))
-    t.ok(belowLimit > 28 * MIB && belowLimit < 36 * MIB, `${belowLimit / MIB} MiB are retained`)
-
-    const aboveLimit = await retainedBy(() => publish(4 * MIB))
-    t.ok(aboveLimit < -24 * MIB, 'above the limit, the memory is released')
-    peer.resume()
-    await until(() => peer.closed, 'the peer is disconnected')
-  })
-}

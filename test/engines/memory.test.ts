@@ -20,7 +20,7 @@ void t.test('a memory network conforms', (t) => {
   t.end()
 })
 
-void t.test('one engine alone is cut off and comes back', async (t) => {
+void t.test('goDown(engine) and goUp(engine) affect only that engine', async (t) => {
   const network = new MemoryNetwork()
   const a = await startEngine(t, network.createEngine())
   const b = await startEngine(t, network.createEngine())
@@ -36,7 +36,7 @@ void t.test('one engine alone is cut off and comes back', async (t) => {
   t.strictSame([a.numbers, b.numbers], [[4], [2, 3, 4]])
 })
 
-void t.test('an engine that starts without the network is up when the network is', async (t) => {
+void t.test('an engine that starts during an outage is up after goUp()', async (t) => {
   const network = new MemoryNetwork()
   network.goDown()
   const node = new EngineNode(network.createEngine())
@@ -44,8 +44,13 @@ void t.test('an engine that starts without the network is up when the network is
   network.goUp(node.engine)
   t.strictSame(node.turns, [])
   network.goUp()
-  network.goUp()
   t.strictSame(node.turns, ['up'])
+})
+
+void t.test('goUp() and goDown() are idempotent', async (t) => {
+  const network = new MemoryNetwork()
+  const node = await startEngine(t, network.createEngine())
+  network.goUp()
   network.goDown(node.engine, 'why')
   network.goDown()
   t.strictSame(node.turns, ['up', 'down'])

@@ -11,13 +11,13 @@ import { connectAdmin, REDIS_CLIENTS } from '../helpers/redis-clients.ts'
 import type { Teardown } from '../helpers/server.ts'
 
 /**
- * Broken engines by their fault: a pattern for the name of the case of the suite that must fail,
- * and the functions that are replaced.
+ * Mutation tests for the conformance suite. Each entry is a fault, a pattern for the name of the
+ * case that must catch it, and the methods that introduce it.
  */
 type Mutants = Readonly<Record<string, readonly [fails: RegExp, Break]>>
 type Break = (engine: Engine) => Partial<Engine>
 
-/** The object with some functions replaced. */
+/** Returns a view of the object with some methods replaced. */
 function change<T extends object> (object: T, changes: Partial<T>): T {
   return new Proxy(object, {
     get (_, name) {
@@ -27,14 +27,14 @@ function change<T extends object> (object: T, changes: Partial<T>): T {
   })
 }
 
-/** Replaces functions of the listener that the engine gets. */
-const hearing = (engine: Engine, broken: (to: EngineListener) => Partial<EngineListener>) =>
+/** Replaces methods of the listener that the engine receives. */
+const withListener = (engine: Engine, broken: (to: EngineListener) => Partial<EngineListener>) =>
   ({ start: (to: EngineListener) => engine.start(change(to, broken(to))) })
 
 const IN_MEMORY: Mutants = {
   'delivers some publications twice': [/each subscriber gets each publication once/, (engine) => {
     let n = 0
-    return hearing(engine, (to) => ({
+    return withListener(engine, (to) => ({
       receive (topic, payload) {
         for (let left = n++ % 50 === 0 ? 2 : 1; left > 0; left--) to.receive(topic, payload)
       }
@@ -43,7 +43,7 @@ const IN_MEMORY: Mutants = {
   'changes the order of publications': [/each subscriber gets each publication once/, (engine) => {
     const held: Array<() => void> = []
     let n = 0
-    return hearing(engine, (to) => ({
+    return withListener(engine, (to) => ({
       receive (topic, payload) {
         // It is delivered after later publications of the same publisher and topic.
         if (n % 100 === 7) held.push(() => to.receive(topic, payload))
@@ -60,7 +60,7 @@ const IN_MEMORY: Mutants = {
   })],
   'passes bytes that it overwrites later': [/of 0 to 256 bytes of any value arrives/, (engine) => {
     const shared = new Uint8Array(1024)
-    return hearing(engine, (to) => ({
+    return withListener(engine, (to) => ({
       receive (topic, payload) {
         shared.set(payload)
         to.receive(topic, shared.subarray(0, payload.length))
@@ -70,7 +70,7 @@ const IN_MEMORY: Mutants = {
   'delivers its own publications within publish': [/never within publish/, (engine) => {
     let given: EngineListener | undefined
     return {
-      ...hearing(engine, (to) => { given = to; return {} }),
+      ...withListener(engine, (to) => { given = to; return {} }),
       publish (topic, payload) {
         given?.receive(topic, payload)
         return engine.publish(topic, payload)
@@ -91,19 +91,19 @@ const IN_MEMORY: Mutants = {
       }
     }
   ],
-  'confirms a subscription before it is in force': [
+  'confirms a subscription before it is active': [
     /a payload may be a view|the last call decides/, (engine) => ({
       async subscribe (topic) { setTimeout(() => { engine.subscribe(topic).catch(() => {}) }, 50) }
     })
   ],
   'does not report that the broker is gone': [
-    /calls down and up by turns/, (engine) => hearing(engine, () => ({ down () {} }))
+    /calls down and up by turns/, (engine) => withListener(engine, () => ({ down () {} }))
   ],
-  'subscribes by itself after an outage': [
+  'resubscribes automatically after an outage': [
     /after up only topics that are subscribed again deliver/, (engine) => {
       const topics = new Set<string>()
       return {
-        ...hearing(engine, (to) => ({
+        ...withListener(engine, (to) => ({
           up () {
             to.up()
             for (const topic of topics) engine.subscribe(topic).catch(() => {})
@@ -126,14 +126,14 @@ const IN_MEMORY: Mutants = {
 }
 
 const OVER_REDIS: Mutants = {
-  'does not notice that the broker is silent': [
-    /calls down within 10 s after the broker freezes/, (engine) => hearing(engine, (to) => ({
+  'does not detect an unresponsive broker': [
+    /calls down within 10 s after the broker freezes/, (engine) => withListener(engine, (to) => ({
       down (reason, ms) { if (!/does not answer/.test(String(reason))) to.down(reason, ms) }
     }))
   ],
   'does not report how long the broker was silent': [
     /calls down within 10 s after the broker freezes/,
-    (engine) => hearing(engine, (to) => ({ down: (reason) => to.down(reason) }))
+    (engine) => withListener(engine, (to) => ({ down: (reason) => to.down(reason) }))
   ],
   'never settles calls that are pending when the broker goes': [
     /calls that are pending when the broker goes are settled at down/, (engine) => ({
@@ -141,7 +141,7 @@ const OVER_REDIS: Mutants = {
         /has lost/.test(error.message) ? new Promise(() => {}) : Promise.reject(error))
     })
   ],
-  'resolves a refused subscription': [/reject for topics that the broker refuses/, (engine) => ({
+  'resolves a rejected subscription': [/reject for topics that the broker refuses/, (engine) => ({
     subscribe: (topic) => engine.subscribe(topic).catch(() => {})
   })]
 }
@@ -149,7 +149,7 @@ const OVER_REDIS: Mutants = {
 const OVER_NATS: Mutants = {
   'does not report that a subscription was ended': [
     /calls dropped or down when a permission is withdrawn/,
-    (engine) => hearing(engine, () => ({ dropped () {} }))
+    (engine) => withListener(engine, () => ({ dropped () {} }))
   ]
 }
 

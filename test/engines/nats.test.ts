@@ -23,21 +23,21 @@ void t.test('natsEngine conforms', { skip }, async (t) => {
   runConformance(t, { ...harness, engineProcess: forkEngines(t, 'nats', harness.port) })
 })
 
-void t.test('an engine leaves its connection to NATS as it was', { skip }, async (t) => {
+void t.test('a stopped engine leaves the connection open and clean', { skip }, async (t) => {
   const cluster = ['--cluster_name', 'one', '--cluster', `nats://127.0.0.1:${await findFreePort()}`]
   const connection = await openNats(t, (await startNats(t, cluster)).port)
-  const heard: string[] = []
+  const received: string[] = []
   connection.subscribe('mine', {
-    callback: (_error, message) => { heard.push(message.string()) }
+    callback: (_error, message) => { received.push(message.string()) }
   })
   const node = await startEngine(t, natsEngine(connection))
   await node.subscribe('topic')
   await node.stop()
-  const hasty = new EngineNode(natsEngine(connection))
-  await Promise.all([hasty.engine.start(hasty), hasty.stop()])
+  const stoppedEarly = new EngineNode(natsEngine(connection))
+  await Promise.all([stoppedEarly.engine.start(stoppedEarly), stoppedEarly.stop()])
   connection.publish('mine', 'still')
   await connection.flush()
-  t.strictSame(heard, ['still'])
+  t.strictSame(received, ['still'])
   t.notOk(connection.isClosed())
   // Internals, because the client does not show its status listeners and subscriptions.
   const { protocol: { listeners, subscriptions } } = connection as unknown as {
@@ -46,7 +46,7 @@ void t.test('an engine leaves its connection to NATS as it was', { skip }, async
   t.strictSame([listeners.length, subscriptions.size()], [0, 1])
 })
 
-void t.test('over NATS, an engine that starts too early is up later', { skip }, async (t) => {
+void t.test('an engine that starts during an outage is up after it', { skip }, async (t) => {
   const broker = await startNats(t)
   const connection = await openNats(t, broker.port)
   const statuses = connection.status()
@@ -63,10 +63,10 @@ void t.test('over NATS, an engine that starts too early is up later', { skip }, 
   t.strictSame(node.turns, ['up'])
 })
 
-void t.test('over NATS, an engine is down when its client gives up', { skip }, async (t) => {
+void t.test('an engine is down when its client gives up or is closed', { skip }, async (t) => {
   const broker = await startNats(t)
-  const hasty = { maxReconnectAttempts: 1, reconnectTimeWait: 1 }
-  const impatient = await openNats(t, broker.port, hasty)
+  const oneAttempt = { maxReconnectAttempts: 1, reconnectTimeWait: 1 }
+  const impatient = await openNats(t, broker.port, oneAttempt)
   const closed = await openNats(t, broker.port)
   const nodes = [
     await startEngine(t, natsEngine(impatient)), await startEngine(t, natsEngine(closed))
@@ -82,7 +82,7 @@ void t.test('over NATS, an engine is down when its client gives up', { skip }, a
   }
 })
 
-void t.test('over NATS, a publication is not sent a second time', { skip }, async (t) => {
+void t.test('a publication is not resent after a reconnect', { skip }, async (t) => {
   const { port } = await startNats(t)
   const proxy = await startProxy(t, port)
   const near = await openNats(t, port)
@@ -91,7 +91,7 @@ void t.test('over NATS, a publication is not sent a second time', { skip }, asyn
   await assertSentOnce(t, nodes[0]!, nodes[1]!, proxy)
 })
 
-void t.test('over NATS, engines with another prefix are separate', { skip }, async (t) => {
+void t.test('engines with different prefixes are isolated', { skip }, async (t) => {
   const connection = await openNats(t, (await startNats(t)).port)
   const subjects: string[] = []
   connection.subscribe('>', { callback: (_error, message) => { subjects.push(message.subject) } })
@@ -107,7 +107,7 @@ void t.test('over NATS, engines with another prefix are separate', { skip }, asy
   t.match(subjects, ['websock.room%205', 'apart.from.room%205', hashed])
 })
 
-void t.test('an invalid connection or option is refused by name', async (t) => {
+void t.test('natsEngine throws for an invalid connection or option', async (t) => {
   const connection = { publish () {}, subscribe () {}, flush () {}, status () {} }
   for (const [code, message, given, options] of [
     ['INVALID_CLIENT', /a connection of `@nats-io\/transport-node`, got undefined/, undefined],
@@ -125,7 +125,7 @@ void t.test('an invalid connection or option is refused by name', async (t) => {
   }
 })
 
-void t.test('over NATS, topics beyond `max_subscriptions` are not ready', { skip }, async (t) => {
+void t.test('a topic above `max_subscriptions` waits for a free slot', { skip }, async (t) => {
   // Each connection subscribes to presence, the topic of its node, and three topics.
   const { port } = await startConfigured(t, 'max_subscriptions: 5')
   const node = await startNode(t, natsEngine(await openNats(t, port)))
@@ -139,22 +139,22 @@ void t.test('over NATS, topics beyond `max_subscriptions` are not ready', { skip
   websock.subscribe('three', listenerOf('three'))
   await ready(node, other)
   websock.subscribe('four', listenerOf('four'))
-  const refusals = () => node.logs.filter(({ msg }) => /cannot be subscribed/.test(msg))
-  await until(() => refusals().length > 0, 'a log line')
+  const rejections = () => node.logs.filter(({ msg }) => /cannot be subscribed/.test(msg))
+  await until(() => rejections().length > 0, 'a log entry')
   t.notOk(websock.ready())
-  t.match(refusals(), [{ topic: 't:four', err: { message: /max_subscriptions/ } }])
+  t.match(rejections(), [{ topic: 't:four', err: { message: /max_subscriptions/ } }])
   websock.unsubscribe('two', two)
   t.equal(await websock.subscriptionReady('four'), true)
   await until(() => gaps.length > 0, 'a gap')
   await ready(node)
   t.strictSame(gaps, ['four'])
-  const heard: unknown[] = []
-  websock.subscribe('four', { handleInfo: (info) => { heard.push(info) } })
-  other.app.websock.publish('four', 'heard')
-  await until(() => heard.length === 1, 'a publication')
+  const received: unknown[] = []
+  websock.subscribe('four', { handleInfo: (info) => { received.push(info) } })
+  other.app.websock.publish('four', 'hello')
+  await until(() => received.length === 1, 'a publication')
 })
 
-void t.test('over NATS, the `max_payload` of a restarted server is used', { skip }, async (t) => {
+void t.test('the `max_payload` of a restarted server applies', { skip }, async (t) => {
   const broker = await startConfigured(t, 'max_payload: 1048576')
   const node = await startNode(t, natsEngine(await openNats(t, broker.port)))
   await ready(node)
@@ -168,7 +168,7 @@ void t.test('over NATS, the `max_payload` of a restarted server is used', { skip
   await ready(node)
 })
 
-void t.test('over NATS, a password that was changed is reported as down', { skip }, async (t) => {
+void t.test('the engine is down while its password is rejected', { skip }, async (t) => {
   const withPassword = (password: string) => `authorization: { user: u, password: ${password} }`
   const broker = await startConfigured(t, withPassword('before'))
   const user = { user: 'u', pass: 'before', ignoreAuthErrorAbort: true }
@@ -182,7 +182,7 @@ void t.test('over NATS, a password that was changed is reported as down', { skip
   await assertComesBack(t, node, () => change('before'))
 })
 
-void t.test('a move in lame duck mode of NATS is down, then up', { skip }, async (t) => {
+void t.test('lame duck mode causes one reconnect to another server', { skip }, async (t) => {
   const lameDuck = 'lame_duck_duration: "30s", lame_duck_grace_period: "100ms", cluster: '
   const [route, other] = [await findFreePort(), await findFreePort()]
   const one = await startConfigured(t, `${lameDuck} { name: pair, listen: "127.0.0.1:${route}" }`)
@@ -193,15 +193,15 @@ void t.test('a move in lame duck mode of NATS is down, then up', { skip }, async
   const node = await startEngine(t, natsEngine(moving))
   const staying = await startEngine(t, natsEngine(await openNats(t, two.port)))
   await node.subscribe('topic')
-  await publishUntilHeard(staying, node, 1)
+  await publishUntilReceived(staying, node, 1)
   one.signal('SIGUSR2')
   await node.isUp(1)
   await node.subscribe('topic')
-  await publishUntilHeard(staying, node, 2)
+  await publishUntilReceived(staying, node, 2)
   t.strictSame([node.turns, staying.turns], [['up', 'down', 'up'], ['up']])
 })
 
-void t.test('with `noEcho` of NATS, nodes get publications of each other', { skip }, async (t) => {
+void t.test('with `noEcho`, nodes still receive each other', { skip }, async (t) => {
   const { port } = await startNats(t)
   const nodes = [
     await startEngine(t, natsEngine(await openNats(t, port, { noEcho: true }))),
@@ -214,12 +214,12 @@ void t.test('with `noEcho` of NATS, nodes get publications of each other', { ski
   t.strictSame(nodes.map(({ turns }) => turns), [['up'], ['up']])
 })
 
-/** How long a subscription needs from one server to the other. */
+/** The latency between the two servers. */
 const DELAY_MS = 40
 const ROUNDS = 10
 const PUBLICATIONS = 20
 
-void t.test('in a NATS cluster, subscribe resolves when publications of the other server arrive', {
+void t.test('in a cluster, subscribe resolves once the other server has the subscription', {
   skip
 }, async (t) => {
   const [subscriber, publisher] = await startPair(t)
@@ -236,8 +236,8 @@ void t.test('in a NATS cluster, subscribe resolves when publications of the othe
   t.equal(received.length, 2 * ROUNDS * PUBLICATIONS + 1)
 })
 
-/** Publishes until `to` hears it: nothing tells when servers know each other's subscriptions. */
-async function publishUntilHeard (from: EngineNode, to: EngineNode, n: number): Promise<void> {
+/** Publishes until `to` receives it: nothing signals when the servers have formed a cluster. */
+async function publishUntilReceived (from: EngineNode, to: EngineNode, n: number): Promise<void> {
   const timer = setInterval(() => { from.publish('topic', n).catch(() => {}) }, 20)
   try {
     await to.until(() => to.numbers.includes(n), `publication ${n}`)
@@ -267,7 +267,7 @@ async function startPair (t: Teardown): Promise<[EngineNode, EngineNode]> {
   return [await start(one.port), await start(two.port)]
 }
 
-/** Publishes until the servers have found each other, and the engines, too. */
+/** Publishes until both the servers and the engines have discovered each other. */
 async function untilConnected (publisher: EngineNode, subscriber: EngineNode): Promise<void> {
   await publisher.subscribe('back')
   await subscriber.subscribe('first')

@@ -12,7 +12,7 @@ t.jobs = 3
 testClusterFailOver(t, NEWEST)
 testSentinelFailOver(t, NEWEST)
 
-void t.test('a cluster or sentinel that cannot be found is reported as down, with the reason', {
+void t.test('an unreachable cluster or sentinel reports down with the reason', {
   skip: skipWithout('redis-server')
 }, async (t) => {
   const { port } = await createRedis(t)

@@ -11,7 +11,7 @@ const skip = skipWithout('redis-server')
 t.jobs = 6
 
 for (const { name, create } of REDIS_CLIENTS) {
-  void t.test(`over ${name}, an engine leaves a master that was replaced`, { skip }, async (t) => {
+  void t.test(`${name}: the engine leaves a replaced master`, { skip }, async (t) => {
     const pair = await startRedisPair(t)
     const client = create(pair.port, { pingInterval: 100 })
     const harness = {
@@ -26,11 +26,11 @@ for (const { name, create } of REDIS_CLIENTS) {
     for (const { name, run } of cases) await t.test(name, () => run(harness))
   })
 
-  void t.test(`over ${name}, an engine without INFO says so once`, { skip }, async (t) => {
+  void t.test(`${name}: without INFO, a failover is still detected`, { skip }, async (t) => {
     const pair = await startRedisPair(t)
     await pair.ask('ACL', 'SETUSER', 'default', '-info')
     const node = await startEngine(t, redisEngine(create(pair.port)))
-    // The test itself needs it.
+    // The helpers of this test need INFO.
     await pair.ask('ACL', 'SETUSER', 'default', '+info')
     await pair.promoteOther()
     await pair.demoteFormer()
@@ -39,11 +39,11 @@ for (const { name, create } of REDIS_CLIENTS) {
     t.match(node.warnings, [{ message: /^NOPERM .* 'info/ }])
   })
 
-  void t.test(`over ${name}, an engine ignores an announced move`, { skip }, async (t) => {
+  void t.test(`${name}: a maintenance notification is ignored`, { skip }, async (t) => {
     const pair = await startRedisPair(t)
     const node = await startEngine(t, redisEngine(create(pair.port, { resp: 3 })))
     await node.subscribe('topic')
-    // What Redis Cloud sends to clients that ask for it. ioredis would end the connection.
+    // What Redis Cloud sends to clients that ask for it. ioredis would disconnect.
     if (name.startsWith('redis')) {
       pair.proxy.send(`>4\r\n$6\r\nMOVING\r\n:1\r\n:0\r\n$15\r\n127.0.0.1:${pair.port}\r\n`)
     }

@@ -1,0 +1,43 @@
+import { once } from 'node:events'
+import { readdirSync } from 'node:fs'
+import { connect } from 'node:net'
+import { join } from 'node:path'
+import t from 'tap'
+import { localEngine } from '../../src/engines/local-engine.ts'
+import { encodeFrame, frameTypes } from '../../src/engines/local/frames.ts'
+import { createFolder } from '../helpers/brokers.ts'
+import { startEngine } from '../helpers/engines.ts'
+import { exhaustBufferPool, KIB, MIB, retainedBy } from '../helpers/memory.ts'
+import { until } from '../helpers/until.ts'
+
+// The peer is a raw socket that subscribes and then stops reading.
+for (const payloadBytes of [KIB, 5 * KIB, MIB]) {
+  void t.test(`a stalled peer holds 32 MiB of ${payloadBytes}-byte publications`, async (t) => {
+    const folder = createFolder(t)
+    const { engine } = await startEngine(t, localEngine(folder))
+    const peer = connect(join(folder, readdirSync(folder)[0] as string))
+    t.teardown(() => peer.destroy())
+    peer.write(encodeFrame(frameTypes.subscribe, 't'))
+    await once(peer, 'data')
+    peer.pause()
+    const payload = Buffer.alloc(payloadBytes)
+    const publish = async (totalBytes: number): Promise<void> => {
+      const count = totalBytes / encodeFrame(frameTypes.publication, 't', payload).length
+      const published: Array<Promise<void>> = []
+      for (let i = 1; i <= count; i++) {
+        exhaustBufferPool()
+        published.push(engine.publish('t', payload))
+        if (i % 1_000 === 0) await Promise.all(published.splice(0))
+      }
+      await Promise.all(published)
+    }
+
+    const belowLimit = await retainedBy(() => publish(31 * MIB))
+    t.ok(belowLimit > 28 * MIB && belowLimit < 36 * MIB, `${belowLimit / MIB} MiB are retained`)
+
+    const aboveLimit = await retainedBy(() => publish(4 * MIB))
+    t.ok(aboveLimit < -24 * MIB, 'above the limit, the memory is released')
+    peer.resume()
+    await until(() => peer.closed, 'the peer is disconnected')
+  })
+}
