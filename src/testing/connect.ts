@@ -4,7 +4,7 @@ import { Server as TlsServer } from 'node:tls'
 import type { FastifyInstance } from 'fastify'
 import { TestConnection } from './test-connection.ts'
 import { Transcript } from './transcript.ts'
-import type { ExpectOptions, Received, Sent } from './types.ts'
+import type { Contract, ExpectOptions, Received, Sent } from './types.ts'
 import { askForUpgrade, type UpgradeOptions } from './upgrade.ts'
 
 export interface ConnectOptions<F extends string = 'event'>
@@ -25,7 +25,7 @@ export type AnyApp = Pick<FastifyInstance, 'server' | 'listen'> & { ready (): Pr
  */
 export async function connect<R = unknown, F extends string = 'event'> (
   app: AnyApp, url: string | URL, options: ConnectOptions<F> = {}
-): Promise<TestConnection<Received<R>, Sent<R>, F>> {
+): Promise<TestConnection<Received<R>, Sent<R>, F, Contract<R>>> {
   const fail = new Transcript().expectation()
   await listen(app)
   const { server } = app

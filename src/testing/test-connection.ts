@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream'
-import type { FieldValue, MessageWith } from '../client/contract.ts'
+import type { FieldValue, Joins, MessageWith, Replies } from '../client/contract.ts'
 import {
   buildClosePayload, InvalidClosing, readClosePayload
 } from '../server/protocol/close-payload.ts'
@@ -7,6 +7,10 @@ import { closeCodes } from '../wire/close-codes.ts'
 import { isCodec, plainJson, type AnyCodec } from '../wire/codec.ts'
 import { Changes } from './changes.ts'
 import { buildClientFrame, ServerFrames, type FrameKind, type WholeFrame } from './client-frames.ts'
+import { Inbox } from './inbox.ts'
+import type { RequestIn, ResultOf } from './request-types.ts'
+import { TestRequests, type RequestContext } from './test-requests.ts'
+import type { TestJoinOptions, TestSubscription } from './test-subscription.ts'
 import { Transcript, type Expectation } from './transcript.ts'
 import type { ClosedWith, ExpectOptions, Refusal } from './types.ts'
 import type { Answer } from './upgrade.ts'
@@ -17,7 +21,13 @@ const MAX_SHOWN = 200
  * The WebSocket client of a test. Each wait rejects with the transcript when the expected event
  * does not come in time or can no longer come.
  */
-export class TestConnection<In, Out, F extends string = 'event'> implements AsyncDisposable {
+export class TestConnection<
+  In, Out, F extends string = 'event',
+  // Compatibility (0.4.0): with a stricter default for the contract, a result of `connect` could
+  // not be assigned to `TestConnection<In, Out>`.
+  // eslint-disable-next-line @typescript-eslint/no-explicit-any
+  C = any
+> implements AsyncDisposable {
   /**
    * The answer to the upgrade, when it was not the 101. Then the client can neither send nor
    * receive.
@@ -31,22 +41,23 @@ export class TestConnection<In, Out, F extends string = 'event'> implements Asyn
    * client that vanishes.
    */
   readonly socket: Duplex
-  /** All received messages, also those that the test has taken. */
+  /** All received messages, taken or not, except replies to `request` and `join`. */
   readonly received: In[] = []
   readonly #options: Required<Omit<ExpectOptions<string>, 'codec'>>
   readonly #codec: AnyCodec | 'raw'
   #problem: string | undefined
   readonly #transcript = new Transcript()
   readonly #frames = new ServerFrames()
-  /** The received messages that the test has not taken yet. */
-  readonly #waiting: unknown[] = []
+  readonly #inbox: Inbox<In, F>
+  readonly #requests: TestRequests
   readonly #events = new Changes()
   #closeSent = false
   #closed: ClosedWith | undefined
 
   constructor (
     answer: Answer,
-    { field = 'event' as F, codec = plainJson, timeoutMs = 3000 }: ExpectOptions<F>
+    { field = 'event' as F, codec = plainJson, timeoutMs = 3000 }: ExpectOptions<F>,
+    settle?: () => Promise<void>
   ) {
     this.refused = answer.refused
     this.headers = answer.headers
@@ -56,6 +67,9 @@ export class TestConnection<In, Out, F extends string = 'event'> implements Asyn
     this.#codec = codec === 'raw' || isCodec(codec)
       ? codec
       : codec[this.subprotocol ?? ''] ?? plainJson
+    const context = this.#createRequestContext()
+    this.#inbox = new Inbox(context)
+    this.#requests = new TestRequests({ ...context, settle })
     if (answer.refused === undefined) this.#listen(answer.head)
     else this.#transcript.add(`refused: ${answer.refused.statusCode} ${answer.refused.body}`)
   }
@@ -76,6 +90,35 @@ export class TestConnection<In, Out, F extends string = 'event'> implements Asyn
     this.sendRaw(typeof message === 'string' || message instanceof Uint8Array ? message : data)
   }
 
+  /**
+   * Sends a request whose kind is in the route's `replies`, and resolves with its result. Rejects
+   * with a ReplyError for an error reply. A `ref` is generated unless the message has one.
+   *
+   * @example
+   * const order = await client.request({ event: 'buy', item: 'tea' })
+   * await assert.rejects(client.request({ event: 'buy', item: 'gold' }), { statusCode: 409 })
+   */
+  async request<M extends RequestIn<Out, Replies<C>>> (
+    message: M
+  ): Promise<ResultOf<Out, Replies<C>, M>> {
+    return await this.#requests.request(message) as ResultOf<Out, Replies<C>, M>
+  }
+
+  /**
+   * Sends a request whose kind is in the route's `joins`, and resolves with the subscription. The
+   * join's messages go to the subscription's `next`, not to this connection's. Rejects with a
+   * ReplyError for an error reply.
+   *
+   * @example
+   * const room = await client.join({ event: 'open', id: 'lobby' })
+   * const { text } = await room.next('line')
+   */
+  async join<M extends RequestIn<Out, Joins<C>>> (
+    message: M, options: TestJoinOptions = {}
+  ): Promise<TestSubscription<In, F, ResultOf<Out, Joins<C>, M>>> {
+    return this.#requests.join(message, options)
+  }
+
   /** Sends a frame without encoding: a string as text, bytes as binary. */
   sendRaw (data: string | Uint8Array): void {
     this.#write(typeof data === 'string' ? 'text' : 'binary', Buffer.from(data as string))
@@ -93,24 +136,14 @@ export class TestConnection<In, Out, F extends string = 'event'> implements Asyn
   next (): Promise<In>
   next<V extends FieldValue<In, F>> (value: V): Promise<MessageWith<In, F, V>>
   async next (value?: unknown): Promise<unknown> {
-    const { field } = this.#options
-    const fits = (message: unknown): boolean =>
-      value === undefined ||
-      (message as Record<string, unknown> | null | undefined)?.[field] === value
-    return this.#take(
-      value === undefined ? 'no message' : `no message with the ${field} ${String(value)}`,
-      fits
-    )
+    return this.#inbox.next(value as FieldValue<In, F>)
   }
 
   /** Takes the first message for which the predicate returns true. */
   nextWhere<M extends In> (predicate: (message: In) => message is M): Promise<M>
   nextWhere (predicate: (message: In) => boolean): Promise<In>
   async nextWhere (predicate: (message: In) => boolean): Promise<In> {
-    return (await this.#take(
-      'no message that the predicate accepts',
-      predicate as (message: unknown) => boolean
-    )) as In
+    return this.#inbox.nextWhere(predicate)
   }
 
   /**
@@ -118,12 +151,7 @@ export class TestConnection<In, Out, F extends string = 'event'> implements Asyn
    * open.
    */
   async silence (ms: number): Promise<void> {
-    const fail = this.#transcript.expectation()
-    this.#checkOpen(fail)
-    const hasMessage = (): boolean => this.#waiting.length > 0
-    if (await this.#events.until(ms, () => hasMessage() || this.#closed !== undefined)) {
-      throw fail(`${hasMessage() ? 'a message' : 'the end'} within the silence of ${ms} ms`)
-    }
+    return this.#inbox.silence(ms)
   }
 
   /** The problem for which the client has destroyed its socket: a frame that it cannot parse. */
@@ -188,8 +216,9 @@ export class TestConnection<In, Out, F extends string = 'event'> implements Asyn
     if (kind === 'ping') this.#write('pong', payload)
     if (kind !== 'text' && kind !== 'binary') return
     for (const message of this.#decode(kind, payload)) {
+      if (this.#requests.takeControl(message)) continue
       this.received.push(message as In)
-      this.#waiting.push(message)
+      if (!this.#requests.deliverToJoins(message)) this.#inbox.add(message as In)
     }
   }
 
@@ -238,19 +267,21 @@ export class TestConnection<In, Out, F extends string = 'event'> implements Asyn
     if (this.refused !== undefined) throw fail('the upgrade was refused')
   }
 
-  async #take (what: string, fits: (message: unknown) => boolean): Promise<unknown> {
-    const fail = this.#transcript.expectation()
-    this.#checkOpen(fail)
-    const { timeoutMs } = this.#options
-    let taken: unknown[] = []
-    const take = (): boolean => {
-      const at = this.#waiting.findIndex((message) => fits(message))
-      if (at >= 0) taken = this.#waiting.splice(at, 1)
-      return at >= 0 || this.#closed !== undefined
+  #createRequestContext (): Omit<RequestContext, 'settle'> {
+    return {
+      ...this.#options,
+      changes: this.#events,
+      isClosed: () => this.#closed !== undefined,
+      expectation: () => {
+        const fail = this.#transcript.expectation()
+        this.#checkOpen(fail)
+        return fail
+      },
+      send: (message) => {
+        if (this.#codec !== 'raw') return this.send(message as Out)
+        throw this.expectation()("a request with the codec 'raw': pass the route's codec instead")
+      }
     }
-    const isOver = await this.#events.until(timeoutMs, take)
-    if (taken.length > 0) return taken[0]
-    throw fail(isOver ? `${what} before the end` : `${what} within ${timeoutMs} ms`)
   }
 
   async #untilClosed (fail: Expectation): Promise<ClosedWith> {

@@ -1,0 +1,81 @@
+import type { FieldValue, MessageWith } from '../client/contract.ts'
+import type { Changes } from './changes.ts'
+import type { Expectation } from './transcript.ts'
+
+/** What a wait needs from the connection whose events it waits for. */
+export interface WaitContext {
+  /** The discriminator by which `next` selects messages. */
+  readonly field: string
+  readonly timeoutMs: number
+  readonly changes: Changes
+  /** True once nothing more can arrive. */
+  readonly isClosed: () => boolean
+  /** Prepares the error of a wait. Throws if the upgrade was rejected. */
+  readonly expectation: () => Expectation
+}
+
+/** The messages of a connection or a join that the test has not taken yet. */
+export class Inbox<In, F extends string> {
+  readonly #context: WaitContext
+  readonly #messages: In[] = []
+
+  constructor (context: WaitContext) {
+    this.#context = context
+  }
+
+  add (message: In): void {
+    this.#messages.push(message)
+  }
+
+  /** Takes the oldest message, or the oldest one whose discriminator has this value. */
+  async next<V extends FieldValue<In, F>> (value?: V): Promise<MessageWith<In, F, V>> {
+    const { field } = this.#context
+    const matches = (message: unknown): boolean =>
+      value === undefined ||
+      (message as Record<string, unknown> | null | undefined)?.[field] === value
+    const what = value === undefined ? '' : ` with the ${field} ${String(value)}`
+    return await this.#take(`no message${what}`, matches) as MessageWith<In, F, V>
+  }
+
+  async nextWhere (predicate: (message: In) => boolean): Promise<In> {
+    return this.#take('no message that the predicate accepts', predicate)
+  }
+
+  /** Rejects if there is a message, if one arrives within `ms`, or if nothing more can arrive. */
+  async silence (ms: number): Promise<void> {
+    const { changes, isClosed, expectation } = this.#context
+    const fail = expectation()
+    const hasMessage = (): boolean => this.#messages.length > 0
+    if (await changes.until(ms, () => hasMessage() || isClosed())) {
+      throw fail(`${hasMessage() ? 'a message' : 'the end'} within the silence of ${ms} ms`)
+    }
+  }
+
+  async #take (problem: string, matches: (message: In) => boolean): Promise<In> {
+    let taken: In[] = []
+    await waitFor(this.#context, problem, () => {
+      const index = this.#messages.findIndex((message) => matches(message))
+      if (index >= 0) taken = this.#messages.splice(index, 1)
+      return index >= 0
+    })
+    return taken[0] as In
+  }
+}
+
+/**
+ * Resolves as soon as `hasArrived` returns true. Rejects with `problem` and the transcript after
+ * the timeout, or when nothing more can arrive.
+ */
+export async function waitFor (
+  { changes, timeoutMs, isClosed, expectation }: WaitContext,
+  problem: string,
+  hasArrived: () => boolean
+): Promise<void> {
+  const fail = expectation()
+  let arrived = false
+  const isOver = await changes.until(timeoutMs, () => {
+    arrived = hasArrived()
+    return arrived || isClosed()
+  })
+  if (!arrived) throw fail(`${problem} ${isOver ? 'before the end' : `within ${timeoutMs} ms`}`)
+}

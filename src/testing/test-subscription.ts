@@ -1,0 +1,125 @@
+import type { FieldValue, MessageWith } from '../client/contract.ts'
+import type { WireJoin } from '../wire/join.ts'
+import { ReplyError, type ReplyProblem } from '../wire/reply.ts'
+import { Inbox, waitFor, type WaitContext } from './inbox.ts'
+
+/** The options of `join` in a test. */
+export interface TestJoinOptions {
+  /** The position to resume from: `position` of an earlier subscription. Default: none. */
+  readonly since?: string
+  /** The field of a kept message that holds its position: `keep.field`. Default: `position`. */
+  readonly position?: string
+}
+
+export interface JoinContext extends WaitContext {
+  /** Sends the leave message. */
+  readonly leave: () => void
+  readonly settle: (() => Promise<void>) | undefined
+}
+
+/** The state of one join, which `TestRequests` updates and `TestSubscription` shows to the test. */
+export class JoinState {
+  /** The `$topic` values of its broadcasts. */
+  topics: readonly string[] = []
+  position = ''
+  hasEnded = false
+  revocation: ReplyProblem | undefined
+  readonly received: unknown[] = []
+  readonly inbox: Inbox<unknown, string>
+  readonly context: JoinContext
+  readonly #positionField: string
+
+  constructor (context: JoinContext, { position = 'position' }: TestJoinOptions) {
+    this.context = { ...context, isClosed: () => this.hasEnded || context.isClosed() }
+    this.inbox = new Inbox(this.context)
+    this.#positionField = position
+  }
+
+  start ({ topics = [], position = '' }: WireJoin): void {
+    this.topics = topics
+    this.position = position
+  }
+
+  /** Removes `$topic`, a hash that would get in the way of every deep comparison. */
+  deliver ({ $topic = '', ...message }: WireJoin): void {
+    const position = (message as Record<string, unknown>)[this.#positionField]
+    // Only the `$topic` of a kept topic contains a dot.
+    if ($topic.includes('.') && typeof position === 'string') this.position = position
+    this.received.push(message)
+    this.inbox.add(message)
+  }
+
+  end (revocation?: ReplyProblem): void {
+    this.hasEnded = true
+    this.revocation = revocation
+    this.context.changes.check()
+  }
+}
+
+/**
+ * A successful join in a test. Its waits reject with the transcript when the expected event does
+ * not happen in time, or can no longer happen.
+ *
+ * @example
+ * const room = await client.join({ event: 'open', id: 'lobby' })
+ * await app.websock.broadcast('room:lobby', { event: 'line', text: 'hi' })
+ * assert.equal((await room.next('line')).text, 'hi')
+ * await room.leave()
+ */
+export class TestSubscription<In, F extends string, Result> {
+  /** The value that the join's callback passed to `ws.reply`. */
+  readonly result: Result
+  /** True if the messages after `since` are replayed without a gap. */
+  readonly recovered: boolean
+  readonly #join: JoinState
+
+  constructor (join: JoinState, reply: WireJoin) {
+    this.result = reply.result as Result
+    this.recovered = reply.recovered === true
+    this.#join = join
+  }
+
+  /** The position of the last received message. Pass it as `since` to resume. */
+  get position (): string { return this.#join.position }
+
+  /** All messages of this join so far, including those that the test has taken. */
+  get received (): readonly In[] { return this.#join.received as In[] }
+
+  /** Takes the oldest message, or the oldest one whose discriminator has this value. */
+  next (): Promise<In>
+  next<V extends FieldValue<In, F>> (value: V): Promise<MessageWith<In, F, V>>
+  async next (value?: unknown): Promise<unknown> {
+    return this.#join.inbox.next(value)
+  }
+
+  /** Takes the oldest message for which the predicate returns true. */
+  nextWhere<M extends In> (predicate: (message: In) => message is M): Promise<M>
+  nextWhere (predicate: (message: In) => boolean): Promise<In>
+  async nextWhere (predicate: (message: In) => boolean): Promise<unknown> {
+    return this.#join.inbox.nextWhere(predicate as (message: unknown) => boolean)
+  }
+
+  /** Resolves if there is no untaken message, none arrives within `ms`, and the join lasts. */
+  async silence (ms: number): Promise<void> {
+    return this.#join.inbox.silence(ms)
+  }
+
+  /** Waits until the server revokes the join, and resolves with the error that it sent. */
+  async revoked (): Promise<ReplyError> {
+    const join = this.#join
+    await waitFor(join.context, 'no revocation of the join', () => join.revocation !== undefined)
+    return new ReplyError(join.revocation as ReplyProblem)
+  }
+
+  /**
+   * Leaves the join, unless it has ended. With `drive` it resolves when the server has handled the
+   * leave. With `connect` it resolves when the leave is sent, because a leave has no reply.
+   */
+  async leave (): Promise<void> {
+    const { context } = this.#join
+    if (context.isClosed()) return
+    context.leave()
+    this.#join.end()
+    await context.settle?.()
+  }
+}
