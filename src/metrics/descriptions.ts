@@ -18,7 +18,8 @@ type Counts = Readonly<Record<string, number>>
 
 /*
  * Every metric, named by the conventions of Prometheus: `_total` for counters, base units. Label
- * values are bounded: declared routes, close codes, error codes, names of callbacks.
+ * values are bounded: declared routes, close codes, error codes, names of callbacks, and the
+ * request kinds of the schema.
  * test/docs/reference.test.ts checks that the documentation lists each of them.
  */
 export const METRICS: readonly Metric[] = [
@@ -73,6 +74,13 @@ export const METRICS: readonly Metric[] = [
   callbackMetric('callbacks_total', 'Callback calls', ({ calls }) => calls),
   callbackMetric('callback_seconds_total', 'Time spent in callbacks', ({ ms }) => ms / 1000),
   callbackMetric('callback_failures_total', 'Callback failures', ({ failures }) => failures),
+  metric('requests_total', 'Finished requests and joins, by kind and status of the reply',
+    ['route', 'kind', 'status'],
+    ({ routes }) => entriesOf(routes).flatMap(([route, { requests = {} }]) =>
+      entriesOf(requests).flatMap(([kind, statuses]) => samplesOf(statuses, route, kind)))),
+  joinMetric('joins', 'Active joins', ({ active }) => active),
+  joinMetric('joins_ended_total', 'Ended joins, by reason: left, revoked, closed',
+    ({ ended }) => ended, 'reason'),
   metric('topics', 'Topics with subscribers', [], ({ topics }) => [[topics]]),
   metric('subscriptions', 'Subscriptions to topics', [],
     ({ subscriptions }) => [[subscriptions]]),
@@ -139,6 +147,18 @@ function callbackMetric (
   return routeMetric(name, help, ({ callbacks }) =>
     Object.fromEntries(entriesOf(callbacks).flatMap(([callback, stats]) =>
       stats === undefined ? [] : [[callback, read(stats)]])), 'callback')
+}
+
+/** A metric for each route and kind of join, and for each value of an optional third label. */
+function joinMetric (
+  name: string,
+  help: string,
+  read: (join: NonNullable<RouteStats['joins']>[string]) => number | Counts,
+  ...labels: string[]
+): Metric {
+  return metric(name, help, ['route', 'kind', ...labels], ({ routes }) =>
+    entriesOf(routes).flatMap(([route, { joins = {} }]) =>
+      entriesOf(joins).flatMap(([kind, stats]) => samplesOf(read(stats), route, kind))))
 }
 
 /**

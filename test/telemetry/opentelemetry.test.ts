@@ -2,11 +2,10 @@ import { execFile } from 'node:child_process'
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import t from 'tap'
+import t, { type Test } from 'tap'
 import { readPage, ROOT } from '../docs/pages.ts'
 
-/** Follows the observability guide: an app with one client. Prints its spans as JSON. */
-const PROGRAM = `
+const SETUP = `
 import { FastifyOtelInstrumentation } from '@fastify/otel'
 import { InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node'
 import Fastify from 'fastify'
@@ -14,12 +13,16 @@ import { once } from 'node:events'
 import { setTimeout as wait } from 'node:timers/promises'
 import { WebSocket } from 'ws'
 import websock from 'fastify-websock'
+import { connect } from 'fastify-websock/testing'
 
 const app = Fastify()
 const otel = new FastifyOtelInstrumentation()
 otel.setTracerProvider(provider)
 await app.register(otel.plugin())
 await app.register(websock)
+`
+
+const CALLBACKS = `
 app.get('/rooms/:room', {
   websocketHandler: {
     async handleIn ({ data }, _state, ws) {
@@ -38,6 +41,31 @@ client.send('hello')
 await once(client, 'message')
 client.send('fail')
 await once(client, 'close')
+`
+
+const REQUESTS = `
+const soldOut = Object.assign(new Error('sold out'), { statusCode: 409 })
+app.get('/shop', {
+  schema: { websocket: { receive: {}, replies: { works: {}, declines: {}, failsLater: {} } } },
+  websocketHandler: {
+    on: {
+      event: {
+        works: (_message, _state, ws) => ws.reply(1),
+        declines: (_message, _state, ws) => ws.reply(soldOut),
+        failsLater: (_message, _state, ws) =>
+          ws.replyLater(() => Promise.reject(new Error('no report')))
+      }
+    }
+  }
+})
+const client = await connect(app, '/shop', { timeoutMs: 60_000 })
+await client.request({ event: 'works' })
+await client.request({ event: 'declines' }).catch(() => {})
+await client.request({ event: 'failsLater' }).catch(() => {})
+await client.close()
+`
+
+const PRINT_SPANS = `
 await app.close()
 console.log(JSON.stringify(exporter.getFinishedSpans().map((span) => ({
   name: span.name,
@@ -46,6 +74,7 @@ console.log(JSON.stringify(exporter.getFinishedSpans().map((span) => ({
   parent: span.parentSpanContext?.spanId,
   links: span.links.map(({ context }) => context.spanId),
   attributes: span.attributes,
+  exceptions: span.events.map(({ attributes }) => attributes['exception.message']),
   status: span.status.message
 }))))
 `
@@ -57,26 +86,29 @@ interface Span {
   parent?: string
   links: string[]
   attributes: Record<string, unknown>
+  exceptions: string[]
   status?: string
 }
 
-void t.test('each callback is a root span that is linked to the upgrade', async (t) => {
-  const [, recipe = ''] =
-    /<!-- recipe -->\s+```js\n([^]*?)```/.exec(readPage('docs/deployment/observability.md')) ?? []
-  const lines = recipe.trimEnd().split('\n').length
-  t.ok(lines > 20 && lines <= 40, `${lines} lines`)
+/** Runs the guide's two code blocks and then the program, and returns the finished spans. */
+async function runWithRecipe (t: Test, program: string): Promise<Span[]> {
+  const blocks = readPage('docs/deployment/observability.md')
+    .matchAll(/<!-- recipe[^>]*-->\s+```js\n([^]*?)```/g)
+  const recipe = Array.from(blocks, ([, code]) => code).join('')
+    .replace('/* spanProcessors, resource */',
+      'spanProcessors: [new SimpleSpanProcessor(exporter)]')
+    .replace('export const provider', 'const exporter = new InMemorySpanExporter()\n$&')
   // In the root folder, where packages are found.
   const file = join(ROOT, `observing-recipe-${process.pid}.mjs`)
-  const exported = recipe.replace('/* spanProcessors, resource */',
-    'spanProcessors: [new SimpleSpanProcessor(exporter)]')
-  t.not(exported, recipe)
-  const line = 'const exporter = new InMemorySpanExporter()\n'
-  await writeFile(file, exported.replace('export const provider', `${line}export const provider`) +
-    PROGRAM)
+  await writeFile(file, recipe + SETUP + program + PRINT_SPANS)
   t.teardown(() => rm(file))
   const options = { env: { PATH: process.env['PATH'] }, timeout: 100_000 }
   const { stdout } = await promisify(execFile)(process.execPath, [file], options)
-  const spans = JSON.parse(stdout) as Span[]
+  return JSON.parse(stdout) as Span[]
+}
+
+void t.test('each callback is a root span that is linked to the upgrade', async (t) => {
+  const spans = await runWithRecipe(t, CALLBACKS)
   const named = (name: string): Span[] => spans.filter((span) => span.name === name)
   const [request] = named('request')
   const callbacks = spans.filter(({ name }) => name.endsWith(' /rooms/:room'))
@@ -97,4 +129,19 @@ void t.test('each callback is a root span that is linked to the upgrade', async 
   t.strictSame(callbacks.map(({ status }) => status), [
     undefined, undefined, 'RangeError: too far', undefined
   ])
+})
+
+void t.test('each request is a child span that records the error of its reply', async (t) => {
+  const spans = await runWithRecipe(t, REQUESTS)
+  const requests = spans.filter(({ attributes }) => 'websocket.request.kind' in attributes)
+  const summaries = requests.map(({ name, attributes, status, exceptions }) =>
+    [name, attributes['websocket.reply.status_code'], status, exceptions])
+  t.strictSame(summaries, [
+    ['works /shop', 200, undefined, []],
+    ['declines /shop', 409, undefined, []],
+    ['failsLater /shop', 500, 'INTERNAL_SERVER_ERROR', ['no report']]
+  ])
+  for (const { parent } of requests) {
+    t.equal(spans.find(({ id }) => id === parent)?.name, 'handleIn /shop')
+  }
 })

@@ -4,6 +4,8 @@ import { FST_WEBSOCK_NO_REPLY } from '../../errors.ts'
 import { ignoreRejection, isThenable } from '../../foreign-value.ts'
 import { isError, Stop, type Replied, type ReplyTask } from '../../handler/result.ts'
 import { writeLog, type Log } from '../../log.ts'
+import type { RequestStartMessage } from '../../telemetry/channels.ts'
+import type { RequestOutcome } from '../../telemetry/request-meter.ts'
 import type { ConnectionCore } from '../core.ts'
 import type { Tasks } from '../tasks.ts'
 import { describeFailure, genericProblem, problemOf } from './problem.ts'
@@ -18,6 +20,8 @@ export interface RequestOwner extends ConnectionCore {
   reportAndFail (error: unknown, by: string): void
 }
 
+const SUCCESS: RequestOutcome = { statusCode: 200 }
+
 /**
  * One request or join, from its guard to its reply. It sends at most one reply. Before that it
  * commits the request's scope if the reply is a result, and rolls it back otherwise.
@@ -27,12 +31,16 @@ export class Request implements RunningRequest {
   readonly #connection: RequestOwner
   readonly #membership: ScopedMembership
   readonly #scope: Scope
+  /** Identifies this request to the route's `RequestMeter`. */
+  readonly #metered: RequestStartMessage
 
   constructor (header: RequestHeader, connection: RequestOwner, membership: ScopedMembership) {
     this.header = header
     this.#connection = connection
     this.#membership = membership
     this.#scope = header.isJoin ? new Join(header.ref) : { type: 'request' }
+    const { id, route, telemetry } = connection
+    this.#metered = telemetry.requests.started(id, route.server, header.kind, header.isJoin)
   }
 
   /** Call it before the first callback. Throws FST_WEBSOCK_TOO_MANY_JOINS. */
@@ -43,7 +51,7 @@ export class Request implements RunningRequest {
   reply ({ outcome }: Replied<unknown>): void {
     if ('task' in outcome) this.#startTask(outcome.task)
     else if (isError(outcome.value)) this.fail(outcome.value, 'handleIn')
-    else this.#send(this.#succeed(outcome.value))
+    else this.#send(this.#succeed(outcome.value), SUCCESS)
   }
 
   checkOtherResult (value: unknown, callback: string): void {
@@ -64,7 +72,7 @@ export class Request implements RunningRequest {
 
   fail (error: unknown, callback: string): void {
     this.#membership.rollBack(this.#scope)
-    this.#sendError(this.#report(error, callback))
+    this.#sendError(this.#report(error, callback), error)
   }
 
   /** Encodes the result and commits the scope. If it throws, it has done neither. */
@@ -78,6 +86,7 @@ export class Request implements RunningRequest {
     const joined = join && this.#membership.describe(join)
     const frame = this.#membership.encoder.result(kind, ref, value, joined)
     this.#membership.commit(this.#scope)
+    if (join !== undefined) this.#connection.telemetry.requests.joined(this.#metered, join)
     return frame
   }
 
@@ -91,9 +100,9 @@ export class Request implements RunningRequest {
     return failure === undefined ? problem : problemOf(failure)
   }
 
-  #sendError (problem: ReplyProblem): void {
+  #sendError (problem: ReplyProblem, cause?: unknown): void {
     try {
-      this.#send(this.#encodeError(problem))
+      this.#send(this.#encodeError(problem), failureOf(problem, cause))
     } catch (error) {
       // The codec cannot encode even an error, so closing is the only way to notify the client.
       this.#connection.reportAndFail(error, 'handleIn')
@@ -108,9 +117,12 @@ export class Request implements RunningRequest {
     return this.#membership.encoder.error(ref, problem)
   }
 
-  #send (frame: OutgoingFrame): void {
+  #send (frame: OutgoingFrame, outcome: RequestOutcome): void {
+    const { telemetry, transport: { queue } } = this.#connection
     if (this.header.isJoin) this.#membership.sendJoinFrame(frame)
-    else this.#connection.transport.queue.sendResult(frame)
+    else queue.sendResult(frame)
+    // A closed queue has discarded the reply, so the request will be counted as unanswered.
+    if (queue.open) telemetry.requests.ended(this.#metered, outcome)
   }
 
   // ── ws.replyLater
@@ -136,14 +148,14 @@ export class Request implements RunningRequest {
       // The task may have called `ws.append` without awaiting it.
       await this.#membership.appendsSettled
       await this.#awaitSlowClient()
-      this.#send(this.#succeed(value))
+      this.#send(this.#succeed(value), SUCCESS)
     } catch (error) {
       this.#membership.rollBack(this.#scope)
       // Without a reply, a client resends a `retry` request on its next connection.
       if (signal.aborted) return
       const problem = this.#report(error, 'ws.run')
       await this.#awaitSlowClient()
-      this.#send(this.#encodeError(problem))
+      this.#send(this.#encodeError(problem), failureOf(problem, error))
     }
   }
 
@@ -156,4 +168,8 @@ export class Request implements RunningRequest {
   #noReply (reason: string): Error {
     return new FST_WEBSOCK_NO_REPLY(this.header.kind ?? '(unknown kind)', reason)
   }
+}
+
+function failureOf ({ statusCode, code }: ReplyProblem, error: unknown): RequestOutcome {
+  return { statusCode, code, error }
 }

@@ -130,7 +130,9 @@ export class ScopedMembership extends Membership<ScopedMembershipOwner> {
   /** Handles `{ $leave: ref }`. An unknown ref is ignored: the join may have failed meanwhile. */
   leave (ref: RequestRef): void {
     const join = this.#joins.find(ref)
-    if (join !== undefined) this.rollBack(join)
+    if (join === undefined) return
+    this.rollBack(join)
+    this.connection.telemetry.requests.joinEnded(this.connection.id, join, 'left')
   }
 
   #release (scope: Scope): void {
@@ -178,6 +180,7 @@ export class ScopedMembership extends Membership<ScopedMembershipOwner> {
       return
     }
     this.rollBack(join)
+    this.connection.telemetry.requests.joinEnded(this.connection.id, join, 'revoked')
     this.sendJoinFrame(this.encoder.ended(join.ref, problemOf(error)))
   }
 
