@@ -5,13 +5,17 @@
  * `answer`.
  */
 export interface ClientSide {
+  /** The messages that the client sends. */
   readonly send: unknown
+  /** The messages that the client receives. */
   readonly receive: unknown
 }
 
 /** A contract named from the server's side, as `ContractOf<typeof route>` returns it. */
 export interface ServerSide {
+  /** The messages that the server receives, and so the client sends. */
   readonly Receive: unknown
+  /** The messages that the server sends, and so the client receives. */
   readonly Send: unknown
 }
 

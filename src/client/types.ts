@@ -316,9 +316,13 @@ export interface Subscription {
 
 /** The part of a WebSocket that the client uses. Those of browsers, Node 22 and ws all fit. */
 export interface WebSocketLike {
+  /** 0 while connecting, 1 when open, 2 while closing and 3 when closed. */
   readonly readyState: number
+  /** The number of bytes that are queued but not yet sent. */
   readonly bufferedAmount: number
+  /** Sends a string as a text message, and bytes as a binary message. */
   send (data: string | Uint8Array<ArrayBuffer>): void
+  /** Starts the closing handshake. */
   close (code?: number, reason?: string): void
 }
 

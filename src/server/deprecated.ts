@@ -6,7 +6,10 @@ import { FST_WEBSOCK_UNSENDABLE } from './errors.ts'
  * pass `fastLane`. Without these aliases they would throw. Each warns once per process.
  */
 
-interface Timer { readonly cancel: () => void }
+interface Timer {
+  /** Stops the timer. */
+  readonly cancel: () => void
+}
 
 /** Deprecated methods of `ws`. */
 export interface DeprecatedContext<in Info> {

@@ -11,7 +11,9 @@ export type RawMessage =
  * is never null.
  */
 export interface ControlFrame {
+  /** Whether the frame is a ping or a pong. */
   readonly opcode: 'ping' | 'pong'
+  /** The payload, at most 125 bytes. */
   readonly data: Uint8Array
 }
 
@@ -23,9 +25,13 @@ export const MAX_CONTROL_BYTES = 125
 
 /** A ping to send. Created by {@link pingFrame}. */
 export class PingFrame {
+  /** The kind of frame. */
   readonly opcode = 'ping'
 
-  constructor (readonly data: string | Uint8Array) {}
+  constructor (
+    /** The payload, at most 125 bytes. */
+    readonly data: string | Uint8Array
+  ) {}
 }
 
 /**

@@ -1,7 +1,10 @@
 /** Why a request failed, with the fields of Fastify's error responses. */
 export interface ReplyProblem {
+  /** An HTTP status code from 400 to 599. */
   readonly statusCode: number
+  /** The error's `code`, or the name of the status, such as `NOT_FOUND`. */
   readonly code: string
+  /** The error's message. For a 5xx error it is only the name of the status. */
   readonly message: string
 }
 
@@ -32,6 +35,7 @@ export interface WireReply {
  * }
  */
 export class ReplyError extends Error implements ReplyProblem {
+  /** Always `'ReplyError'`. */
   override readonly name = 'ReplyError'
   /** The HTTP status code of the error, such as 400, 403 or 500. */
   declare readonly statusCode: number

@@ -4,15 +4,21 @@ type SqliteValue = string | number | Uint8Array
 export interface SqliteResult { readonly changes: number | bigint }
 
 export interface SqliteStatement {
+  /** Runs the statement without returning rows. */
   run (...values: SqliteValue[]): unknown
+  /** Runs the statement and returns its first row, if any. */
   get (...values: SqliteValue[]): unknown
+  /** Runs the statement and returns its rows one at a time. */
   iterate (...values: SqliteValue[]): Iterable<unknown>
 }
 
 /** The methods that `node:sqlite`, `better-sqlite3` and `bun:sqlite` have in common. */
 export interface SqliteDatabase {
+  /** Runs SQL statements without returning rows. */
   exec (sql: string): unknown
+  /** Compiles one SQL statement. */
   prepare (sql: string): SqliteStatement
+  /** Closes the database. */
   close (): unknown
 }
 
