@@ -18,7 +18,8 @@ const releases = require('../test/released/releases.json')
 const ROOT = join(__dirname, '..')
 const ENTRIES = new Set([
   'index', 'client/index', 'testing/index', 'testing/engines/index', 'metrics/index',
-  'asyncapi/index', 'engines/redis-engine', 'engines/nats-engine', 'engines/local-engine'
+  'asyncapi/index', 'engines/redis-engine', 'engines/nats-engine', 'engines/local-engine',
+  'engines/postgres-engine'
 ].map((name) => `src/${name}.ts`))
 // These test docs, size budgets and layout, which are not promises to programs.
 const NOT_PROGRAMS = /^test\/((docs|packaging|types|hostile|released)\/|client\/size\.|[^/]+$)/

@@ -52,7 +52,13 @@ const RULES: Readonly<Record<string, readonly [ours: string, packages: string]>>
     'connection/(dispatch|route-context|requests/protocol)',
     'node:util/types secure-json-parse'
   ],
-  engines: ['bytes errors time-series options/check engine', 'node:.*'],
+  engines: [
+    'bytes errors time-series options/check engine with-timeout ' +
+    // `encodeBroadcast` of the PostgreSQL engine encodes a kept message without an app.
+    'throttled-logger handler/topic pubsub/broker/envelope ' +
+    'pubsub/history/(broker-feed|kept-message|message-id)',
+    'node:.*'
+  ],
   pubsub: [
     'wire/.* errors time-series log throttled-logger foreign-value event-loop questions ' +
     'async-context bytes engine maps with-timeout handler/.* connection/system-message ' +

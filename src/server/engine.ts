@@ -34,6 +34,11 @@ export interface EngineListener {
    * outage, as a warning unless `level` is `'error'`.
    */
   warn? (reason: unknown, level?: 'error'): void
+  /**
+   * Reports how many messages the broker has accepted from other writers, such as database
+   * transactions, but not yet added to the log. It becomes `stats().engine.backlog`.
+   */
+  backlog? (messages: number): void
 }
 
 /**

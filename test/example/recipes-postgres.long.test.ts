@@ -20,7 +20,7 @@ const options = { skip: skipWithout('postgres') }
 async function startNodes (
   t: Teardown, count: number, RECIPE: string, table: string, OPTIONS = {}
 ): Promise<ServerProcess[]> {
-  const port = await startPostgres(t)
+  const { port } = await startPostgres(t)
   const db = new Pool({ host: '127.0.0.1', port, user: 'test', database: 'postgres', max: 1 })
   const file = await readFile(join(__dirname, '../../example/recipes', `${table}.ts`), 'utf8')
   await db.query(/CREATE TABLE .*/.exec(file)?.[0] ?? 'the file declares no table')

@@ -52,6 +52,9 @@ export class Broker {
 
   constructor (readonly program: Program, readonly port: number, readonly folder: string) {}
 
+  /** Undefined while it is not running. */
+  get pid (): number | undefined { return this.#child?.pid }
+
   /** Resolves when the broker listens. Rejects when it exits before. */
   async start (): Promise<void> {
     const path = findProgram(this.program.name)

@@ -3,10 +3,12 @@
 import type { NatsConnection } from '@nats-io/transport-node'
 import { Cluster, Redis } from 'ioredis'
 import { Redis as Redis5 } from 'ioredis5'
+import { Client, Pool } from 'pg'
 import { createClient, createCluster, createSentinel } from 'redis'
 import { createClient as createClient5 } from 'redis5'
-import type { Engine } from '../../src/index.ts'
+import { topic, type Engine } from '../../src/index.ts'
 import { natsEngine } from '../../src/engines/nats-engine.ts'
+import { encodeBroadcast, postgresEngine } from '../../src/engines/postgres-engine.ts'
 import { redisEngine } from '../../src/engines/redis-engine.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 
@@ -35,3 +37,14 @@ redisEngine(new Redis(), { shards: true })
 natsEngine({} as NatsConnection, { sharded: true })
 // @ts-expect-error -- a client of another broker
 natsEngine(new Redis())
+
+postgresEngine(new Pool(), { schema: 'app', pollMs: 10 }) satisfies Engine
+// @ts-expect-error -- one connection instead of a pool
+postgresEngine(new Client())
+
+const orders = topic<{ Message: { id: number } }>('orders', { keep: { messages: 10, ms: 1_000 } })
+encodeBroadcast(orders, { id: 1 }, { id: ['order', 1] }) satisfies string
+// @ts-expect-error -- not a message of this topic
+encodeBroadcast(orders, { id: '1' })
+// @ts-expect-error -- a plain topic has no history
+encodeBroadcast(topic<{ Message: { id: number } }>('orders'), { id: 1 })

@@ -6,6 +6,7 @@ import { ClientError, connect as dial, type Client } from 'fastify-websock/clien
 import { websockMetrics, type WebsockMetricsOptions } from 'fastify-websock/metrics'
 import { localEngine } from 'fastify-websock/local'
 import { natsEngine, type NatsConnection } from 'fastify-websock/nats'
+import { encodeBroadcast, postgresEngine, postgresSchema } from 'fastify-websock/postgres'
 import { redisEngine, type IoredisClient, type NodeRedisClient } from 'fastify-websock/redis'
 import { connect, drive } from 'fastify-websock/testing'
 import {
@@ -40,8 +41,10 @@ async function main (): Promise<void> {
   // @ts-expect-error -- not a connection
   void (() => natsEngine({}) satisfies Engine)
   void (undefined as NatsConnection | undefined)
+  // @ts-expect-error -- not a kept topic
+  void (() => encodeBroadcast('plain', {}))
   localEngine('packed') satisfies Engine
-  const codes = [redisEngine, natsEngine].map((create) => {
+  const codes = [redisEngine, natsEngine, postgresEngine].map((create) => {
     try { return create({} as never) } catch (error) { return (error as { code: string }).code }
   })
   app.addHook('onReady', async () => {
@@ -58,6 +61,7 @@ async function main (): Promise<void> {
   const error: unknown = await client.request({ ask: 'x' }).catch((error: unknown) => error)
   const wrong = Object.entries({
     engines: codes.some((code) => code !== 'FST_WEBSOCK_INVALID_CLIENT'),
+    postgres: !postgresSchema().includes('CREATE TABLE "websock".pending'),
     testing: typeof connect !== 'function' || driven.end?.type !== 'shutdown',
     suite: runnable.length < 10,
     client: !(error instanceof ClientError)

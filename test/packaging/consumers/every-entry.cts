@@ -2,6 +2,7 @@ import type { Engine } from 'fastify-websock'
 import { websockMetrics } from 'fastify-websock/metrics'
 import { localEngine } from 'fastify-websock/local'
 import { natsEngine } from 'fastify-websock/nats'
+import { postgresEngine } from 'fastify-websock/postgres'
 import { redisEngine } from 'fastify-websock/redis'
 import { connect, drive } from 'fastify-websock/testing'
 import { MemoryNetwork } from 'fastify-websock/testing/engines'
@@ -13,6 +14,8 @@ export const metrics: Promise<void> = websockMetrics(undefined as never, 1)
 export const local: Engine = localEngine(1)
 // @ts-expect-error -- not a connection
 export const nats: Engine = natsEngine(1)
+// @ts-expect-error -- not a pool
+export const postgres: Engine = postgresEngine(1)
 // @ts-expect-error -- not a client
 export const redis: Engine = redisEngine(1)
 // @ts-expect-error -- not an app

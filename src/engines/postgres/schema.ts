@@ -1,0 +1,82 @@
+import { resolveOptions, type OptionTable, type Rule } from '../../server/options/check.ts'
+import { HISTORY_FUNCTIONS } from './sql/history.ts'
+import { NOTIFY_FUNCTIONS } from './sql/notify.ts'
+import { OUTBOX_FUNCTIONS } from './sql/outbox.ts'
+import { RETENTION_FUNCTIONS } from './sql/retention.ts'
+import { TABLES } from './sql/tables.ts'
+
+/** The version of the tables and of the functions' signatures. */
+export const FORMAT = 1
+/** The version of the functions' bodies. Increment it with every change to them. */
+export const REVISION = 1
+
+/** Options of `postgresSchema`. */
+export interface PostgresSchemaOptions {
+  /**
+   * The PostgreSQL schema for the engine's tables and functions, which must contain nothing else.
+   * Apps with different schemas share no messages. 1 to 63 lowercase letters, digits and `_`.
+   *
+   * @default 'websock'
+   */
+  readonly schema?: string
+}
+
+const SCHEMA_NAME: Rule = {
+  words: '1 to 63 lowercase letters, digits and `_`, not starting with a digit or `pg_`',
+  fits: (value) => typeof value === 'string' && /^(?!pg_)[a-z_][a-z\d_]{0,62}$/.test(value)
+}
+
+export const SCHEMA_OPTIONS = {
+  schema: [SCHEMA_NAME, 'websock']
+} as const satisfies OptionTable<PostgresSchemaOptions>
+
+/** One statement, so that it is atomic, and works with drivers that prepare every statement. */
+const INSTALL = `-- The schema of fastify-websock/postgres: format ${FORMAT}, revision ${REVISION}.
+DO $install$
+DECLARE
+  namespace oid;
+  installed record;
+BEGIN
+-- Nodes that start together install one after the other.
+PERFORM pg_advisory_xact_lock(hashtext('fastify-websock @schema@'));
+SELECT oid INTO namespace FROM pg_namespace WHERE '"' || nspname || '"' = '@schema@';
+
+IF EXISTS (SELECT FROM pg_proc WHERE pronamespace = namespace AND proname = 'schema_version') THEN
+  SELECT * INTO installed FROM @schema@.schema_version();
+  IF installed.format > ${FORMAT} THEN
+    RAISE 'the schema @schema@ has format %, and this fastify-websock supports format ${FORMAT}: '
+      'upgrade fastify-websock, or use another schema', installed.format;
+  END IF;
+  IF installed.revision >= ${REVISION} THEN
+    RETURN;
+  END IF;
+ELSIF EXISTS (SELECT FROM pg_class WHERE relnamespace = namespace)
+  OR EXISTS (SELECT FROM pg_proc WHERE pronamespace = namespace)
+THEN
+  RAISE 'the schema @schema@ contains other tables or functions: give fastify-websock its own, '
+    'with the option "schema"';
+ELSE
+  -- IF NOT EXISTS would require the CREATE privilege on the database even if the schema exists.
+  IF namespace IS NULL THEN
+    CREATE SCHEMA @schema@;
+  END IF;
+${TABLES}
+END IF;
+
+-- A function and not a row, so that a schema-only dump contains the version.
+CREATE OR REPLACE FUNCTION @schema@.schema_version(OUT format int, OUT revision int)
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$ SELECT ${FORMAT}, ${REVISION} $$;
+${NOTIFY_FUNCTIONS}${RETENTION_FUNCTIONS}${HISTORY_FUNCTIONS}${OUTBOX_FUNCTIONS}
+REVOKE ALL ON ALL FUNCTIONS IN SCHEMA @schema@ FROM PUBLIC;
+END $install$;
+`
+
+/** Returns the SQL that installs or upgrades the schema. `postgresSchema` documents it. */
+export function buildSchemaSql (options: PostgresSchemaOptions): string {
+  const { schema } = resolveOptions(options, SCHEMA_OPTIONS, 'of postgresSchema')
+  return INSTALL.replaceAll('@schema@', quoteIdentifier(schema))
+}
+
+export function quoteIdentifier (name: string): string {
+  return `"${name.replaceAll('"', '""')}"`
+}
