@@ -212,3 +212,21 @@ void t.test('a rollback after a disconnect does not bring a presence entry back'
   await until(() => isTerminated)
   t.strictSame(accessOf(websock), NO_ACCESS)
 })
+
+void t.test('a request whose ws.ask is ended by a shutdown sends nothing of its topic', async (t) => {
+  const { peer, websock } = await start(t, {
+    requests: {
+      async enter (_message, _state, ws) {
+        ws.subscribe('room')
+        return ws.reply(await ws.ask({ event: 'password' }))
+      }
+    },
+    handler: { handleDrain () {} },
+    options: { terminateTimeoutMs: 1_000 }
+  })
+  await peer.ask(ENTER)
+  websock.broadcast('room', { text: 'secret' })
+  await websock.drain()
+  await peer.client.closed
+  t.equal(peer.client.received.length, 1, 'only the question')
+})

@@ -22,8 +22,8 @@ export interface RunningRequest {
   /** Throws if the request's own callback has returned neither a reply nor a stop. */
   checkOtherResult (value: unknown, callback: string): void
   /**
-   * Ends the request after a result that is not a reply: with 403 after `guard`, with 400 if it is
-   * invalid, and without a reply if the result closes the connection.
+   * Ends a request that has neither replied nor failed: with 403 after `guard`, with 400 if it is
+   * invalid, and without a reply if the connection is closing.
    */
   reject (isClosing: boolean): void
   /** Ends the request with the reply for a thrown error. Never throws. */
