@@ -1,8 +1,10 @@
+import { once } from 'node:events'
 import t from 'tap'
 import type { Engine, EngineLog } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { startRoute, type Teardown } from '../helpers/server.ts'
 import { connect } from '../helpers/client.ts'
+import { openRaw, text, wire } from '../helpers/raw.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 import { HIDDEN } from '../requests/helpers.ts'
 import { APPENDERS, lines, open, startRooms, textsFor } from './helpers.ts'
@@ -60,6 +62,27 @@ for (const event of Object.keys(APPENDERS)) {
     t.strictSame(await peer.next(), { $reply: 1, result: null })
   })
 }
+
+void t.test('a client that half-closes its socket is not acknowledged early', async (t) => {
+  const { engine, confirm, isAppending } = createSlowEngine()
+  const { server } = await startRooms(t, {
+    requests: {
+      async say (_message, _state, ws) {
+        void ws.append(lines('a'), { text: 'hi' }, { id: '1' })
+        await once(ws.signal, 'abort')
+        return ws.reply()
+      }
+    }
+  }, { websock: { engine } })
+  const client = await openRaw(t, server.port, { allowHalfOpen: true })
+  client.socket.end(text('{"event":"say","ref":1}'))
+  await until(isAppending)
+  await turns()
+  t.strictSame(wire(client), [])
+  confirm()
+  await client.ended
+  t.equal(wire(client)[0], 'text {"$reply":1,"result":null}')
+})
 
 void t.test('inside ws.replyLater it does not block other requests', async (t) => {
   const { peer, confirm } = await startSlow(t)

@@ -134,6 +134,13 @@ void t.test('the reply waits for a ws.follow that nobody awaits', async (t) => {
   t.equal(position, (await open(peer, 'a')).position)
 })
 
+void t.test('a slow join delays the requests behind it', async (t) => {
+  const { peer } = await startRooms(t, { check: turns })
+  peer.send({ event: 'open', id: 'a', ref: 'join' })
+  peer.send({ event: 'state', ref: 'request' })
+  t.strictSame((await peer.take(2)).map(({ $reply }) => $reply), ['join', 'request'])
+})
+
 void t.test('a join cannot follow a second kept topic', async (t) => {
   const { peer, logs } = await startRooms(t, { check: (_id, ws) => ws.follow(lines('b')) })
   t.strictSame((await open(peer, 'a')).error, HIDDEN)

@@ -143,6 +143,20 @@ void t.test('a join owns what a task subscribes to while its callback runs', asy
   t.strictSame(countHeld(websock), [0, 0, 0])
 })
 
+void t.test("a leave does not stop the join's tasks or reset its state", async (t) => {
+  const { opened, open: release } = gate()
+  const work: Callback = (_message, _state, ws) => {
+    ws.run(() => opened.then(() => ws.send({ text: 'from the task' })))
+    return ws.reply(null, 'joined')
+  }
+  const { peer } = await startRooms(t, { joins: { work } })
+  await peer.ask({ event: 'work', ref: 1 })
+  peer.send({ $leave: 1 })
+  t.equal(await peer.state(), 'joined')
+  release()
+  t.strictSame(await peer.next(), { text: 'from the task' })
+})
+
 // ── revocation
 
 for (const [name, revoke] of [['plain', 'a'], ['kept', lines('a')]] as const) {

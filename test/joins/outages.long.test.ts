@@ -1,11 +1,15 @@
 import { createClient } from 'redis'
 import t from 'tap'
+import { WebSocket } from 'ws'
+import { connect, join } from '../../src/client/index.ts'
 import { natsEngine } from '../../src/engines/nats-engine.ts'
 import { redisEngine } from '../../src/engines/redis-engine.ts'
 import { startNats, startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { openNats } from '../helpers/engines.ts'
 import { startProxy } from '../helpers/proxy.ts'
+import { startSentinels } from '../helpers/redis-cluster.ts'
+import { SENTINEL_CLIENTS } from '../helpers/redis-topologies.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { turns, until, watchProcess } from '../helpers/until.ts'
 import { connectPeer, statusError } from '../requests/helpers.ts'
@@ -91,6 +95,31 @@ void t.test('ws.append outlasts a short outage', withRedis, async (t) => {
   const messages = await peer.take(6)
   t.strictSame(messages.flatMap(({ $reply }) => $reply ?? []), [...'123'])
   t.strictSame(textsFor(joined, messages), [...'123'])
+})
+
+void t.test('appends that cross a Sentinel failover arrive once and in order', {
+  ...withRedis, timeout: 120_000
+}, async (t) => {
+  const sentinels = await startSentinels(t)
+  const engine = redisEngine(SENTINEL_CLIENTS['ioredis 6 sentinel']!([sentinels.sentinel.port]))
+  const { server, websock } = await startRooms(t, { requests: APPENDERS }, { websock: { engine } })
+  await websock.engineReady()
+  const client = connect<any>(server.url('/'), { WebSocket, firstWaitMs: 20, maxWaitMs: 200 })
+  t.teardown(() => client.close())
+  let seen: string[] = []
+  join(client, { event: 'open', id: 'a' }, {
+    onJoin ({ recovered }) { if (!recovered) seen = [] },
+    onMessage: ({ text }) => seen.push(text)
+  })
+  const say = (text: string): Promise<unknown> =>
+    client.request({ event: 'awaiting', text }, { retry: true, timeoutMs: 90_000 })
+  await say('1')
+  const failover = sentinels.failOver()
+  await until(() => !websock.ready())
+  await Promise.all([failover, say('2'), say('3')])
+  await until(() => seen.at(-1) === '3')
+  // Replication is asynchronous, so the failover may have lost the first message.
+  t.strictSame(seen.filter((text) => text !== '1'), ['2', '3'])
 })
 
 void t.test('on NATS, joins deliver live messages and ws.append throws', {

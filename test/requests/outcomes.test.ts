@@ -1,5 +1,5 @@
 import t from 'tap'
-import { gate, turns } from '../helpers/until.ts'
+import { gate, turns, until } from '../helpers/until.ts'
 import {
   errorReply, fail, HIDDEN, MODES, start, statusError, type Callback
 } from './helpers.ts'
@@ -186,4 +186,18 @@ void t.test('the callback of a request can await ws.ask', async (t) => {
   const question = await peer.ask(BUY)
   const reply = await peer.ask({ ref: question.ref, yes: true })
   t.strictSame(reply, { $reply: '7', result: { yes: true } })
+})
+
+void t.test("with slowPeer 'drop', a slow reader loses replies and stays connected", async (t) => {
+  const { peer, websock } = await start(t, {
+    requests: { load: ({ bytes }, _state, ws) => ws.reply('x'.repeat(bytes)) },
+    options: { slowPeer: 'drop' }
+  })
+  peer.client.socket.pause()
+  peer.send({ event: 'load', bytes: 16 * 2 ** 20, ref: 'large' })
+  peer.send({ event: 'load', bytes: 1, ref: 'small' })
+  await until(() => websock.stats().routes['/']?.messagesDropped === 1)
+  peer.client.socket.resume()
+  t.equal((await peer.next()).$reply, 'large')
+  t.strictSame(await peer.rest(), [])
 })

@@ -33,7 +33,7 @@ redisEngine(createClient().connect())
 redisEngine('redis://localhost')
 // @ts-expect-error -- no such option
 redisEngine(new Redis(), { shards: true })
-// @ts-expect-error -- of another engine
+// @ts-expect-error -- an option of another engine
 natsEngine({} as NatsConnection, { sharded: true })
 // @ts-expect-error -- a client of another broker
 natsEngine(new Redis())

@@ -1,6 +1,6 @@
 /**
- * True when both are the same type. Tells `any`, `unknown` and `never` apart, and an optional
- * property from one of type `| undefined`.
+ * True if both types are identical. It distinguishes `any`, `unknown` and `never`, and an optional
+ * property from one that allows undefined.
  */
 export type Equal<A, B> =
   (<T>() => T extends A ? 1 : 2) extends (<T>() => T extends B ? 1 : 2) ? true : false

@@ -1,4 +1,4 @@
-/* What a route's schemas give to its callbacks, with each type provider and without one. */
+/* The types that callbacks get from a route's schemas, with each type provider and without one. */
 import type { IncomingHttpHeaders } from 'node:http'
 import Fastify, { type FastifyRequest } from 'fastify'
 import { Type, type TypeBoxTypeProvider } from '@fastify/type-provider-typebox'
@@ -89,7 +89,7 @@ typebox.get('/rooms/:room', {
   }
 })
 
-// Numbers tell messages apart, too.
+// A discriminator can be a number.
 typebox.get('/opcodes', {
   schema: {
     websocket: {
@@ -109,7 +109,7 @@ typebox.get('/opcodes', {
   }
 })
 
-// So do booleans, and the items of messages that are arrays.
+// It can also be a boolean, or an item of a tuple.
 typebox.get('/arrays', {
   schema: {
     websocket: {
@@ -132,7 +132,7 @@ typebox.get('/booleans', {
   websocketHandler: { on: { ok: { true (m) { void m.n }, false (m) { void m.why } } } }
 })
 
-// A list as message is pushed in the list form only.
+// A message that is an array must be wrapped in an array of messages.
 typebox.get('/lists', {
   schema: { websocket: { send: Type.Array(Type.Integer()) } },
   websocketHandler: {
@@ -206,7 +206,7 @@ plain.get('/typed', {
     handleInfo (info) { expectType<Tick>()(info) }
   }
 })
-// In one bag with Fastify's own, or without any of those.
+// Route generics work with and without Fastify's own.
 plain.get<{ Receive: Say, Send: Say, State: { n: number } }>('/generics', {
   websocketHandler: {
     init: (_args, ws) => ws.ok({ n: 1 }),
@@ -229,7 +229,7 @@ export const asking = withTypeProvider<TypeBoxTypeProvider>().defineWebsocketRou
       expectType<{ allow: boolean }>()(await ws.ask((ref) => ({ ...question, text: ref })))
       // @ts-expect-error -- no such question
       await ws.ask({ event: 'confirm', txt: '' })
-      // @ts-expect-error -- the schema says what the client answers
+      // @ts-expect-error -- the `answer` schema determines the type
       expectType<string>()(await ws.ask<string>(question))
     }
   }

@@ -35,21 +35,21 @@ export const route = withTypeProvider<TypeBoxTypeProvider>().defineWebsocketRout
       event: {
         open,
         count (_message, _state, ws) {
-          // @ts-expect-error the reply of another join
+          // @ts-expect-error -- the reply of another join
           ws.reply('1')
-          // @ts-expect-error a join cannot reply later
+          // @ts-expect-error -- a join cannot reply later
           ws.replyLater(() => 1)
           return ws.reply(1)
         },
         async say (message, { user }, ws) {
           const { text, ref } = message
-          // @ts-expect-error only a join has `since`
+          // @ts-expect-error -- only a join has `since`
           await ws.follow(room, message.since)
-          // @ts-expect-error the id is required
+          // @ts-expect-error -- the id is required
           await ws.append(room, { text })
-          // @ts-expect-error a message of another type
+          // @ts-expect-error -- a message of another type
           await ws.append(room, { text: 1 }, { id: ref })
-          // @ts-expect-error the topic is not kept
+          // @ts-expect-error -- the topic is not kept
           await ws.append(topic<{ Message: { text: string } }>('plain'), { text }, { id: ref })
           await ws.append(room, { text }, { id: [user, ref] })
           return ws.reply()
@@ -72,7 +72,7 @@ join(client, { event: 'open', id: 'a' }, {
   onMessage: ({ text }) => expectType<string>()(text)
 })
 join(client, { event: 'count' }, { onJoin: ({ result }) => expectType<number>()(result) })
-// @ts-expect-error a request is not a join
+// @ts-expect-error -- a request is not a join
 join(client, { event: 'say', text: 'a' }, {})
-// @ts-expect-error a join is not a request
+// @ts-expect-error -- a join is not a request
 void client.request({ event: 'open', id: 'a' })

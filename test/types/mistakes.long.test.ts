@@ -9,8 +9,9 @@ const folder = join(__dirname, 'mistakes')
 const paths = readdirSync(folder).map((name) => join(folder, name))
 
 /**
- * `// name`, code, and a comment with its errors: for each the place, with lines counted from the
- * name, and the last line, which says what is wrong.
+ * Matches one entry of a file in `mistakes/`: a `// name` line, code, and a block comment with the
+ * expected errors. Each error is its position, with lines counted from the name, and the last line
+ * of its text, which states the cause.
  */
 const MISTAKE = /^\/\/ (.+)\n[^]*?^\/\* ([^]*?) \*\/$/gm
 const MAX_LINES = 12
@@ -23,7 +24,7 @@ const { program, errorsOf } = compile(paths, {
   paths: { 'fastify-websock': [join(root, 'dist/entry.d.ts')] }
 }, new Map([[twelve, twelveRoutes()]]))
 
-// The first test, because the program counts the instantiations of all that it has checked.
+// This test must come first, because the count includes every file that has been checked.
 void t.test('an app of twelve routes costs at most 550,000 instantiations', async (t) => {
   t.strictSame(errorsOf(twelve), [])
   const count = program.getInstantiationCount()
@@ -31,7 +32,7 @@ void t.test('an app of twelve routes costs at most 550,000 instantiations', asyn
   t.ok(count <= MAX_INSTANTIATIONS, `${count} instantiations`)
 })
 
-void t.test('each mistake has the error text that follows it', async (t) => {
+void t.test('each mistake causes the short compile error that its comment states', async (t) => {
   for (const path of paths) {
     const source = readFileSync(path, 'utf8')
     for (const { index, 0: { length }, 1: name = '', 2: expected } of source.matchAll(MISTAKE)) {
@@ -46,9 +47,9 @@ void t.test('each mistake has the error text that follows it', async (t) => {
   }
 })
 
-void t.test('docs/guides/typescript.md has only texts that TypeScript prints', async (t) => {
+void t.test('docs/guides/typescript.md quotes only errors that TypeScript prints', async (t) => {
   const rows = tableUnder('Compile errors', readPage('docs/guides/typescript.md'))
-  t.equal(rows.length, 14)
+  t.ok(rows.length >= 15, 'the table is found')
   const errors = paths.flatMap(errorsOf)
   for (const [cell = ''] of rows) {
     const text = cell.replaceAll(/^`|…?`$| …$/g, '').replaceAll('\\|', '|')
@@ -56,7 +57,7 @@ void t.test('docs/guides/typescript.md has only texts that TypeScript prints', a
   }
 })
 
-/** Ten messages each way, declared in three ways. */
+/** Returns an app whose routes have ten messages in each direction, declared in three ways. */
 function twelveRoutes (): string {
   const ten = Array.from({ length: 10 }, (_, n) => n)
   const union = (name: string, route: number): string => `Type.Union([${ten.map((n) =>

@@ -1,4 +1,4 @@
-/* Routes that are declared outside of an app, and what can be read off them. */
+/* Routes from `defineWebsocketRoute`, and their contracts. */
 import Fastify from 'fastify'
 import { Type, type TypeBoxTypeProvider } from '@fastify/type-provider-typebox'
 import type { ZodTypeProvider } from 'fastify-type-provider-zod'
@@ -37,7 +37,7 @@ const chat = define({
   }
 })
 
-// Each way to mount it, also where another provider is spoken, or none: its types are its own.
+// The route keeps its types however it is mounted, and with any type provider or none.
 const app = Fastify().withTypeProvider<TypeBoxTypeProvider>()
 app.get('/chat/:room', { ...chat, onRequest: async () => {}, websocketOptions: { compress: true } })
 app.route({ method: 'get', url: '/chat/:room', ...chat })
@@ -50,9 +50,9 @@ Fastify().route({ method: 'POST', url: '/chat/:room', ...chat })
 Fastify().get('/chat/:room', { ...chat, onRequest: 'auth' })
 // @ts-expect-error -- no such option
 Fastify().get('/chat/:room', { ...chat, websocketOptions: { heartbeat: 1 } })
-// @ts-expect-error -- a mistake in an option is found here, too
+// @ts-expect-error -- options are checked here too
 define({ schema: {}, websocketOptions: { heartbeat: 1 }, websocketHandler: {} })
-// @ts-expect-error -- and one in the name of a callback
+// @ts-expect-error -- a misspelt callback
 define({ schema: {}, websocketHandler: { onMessage () {} } })
 // @ts-expect-error -- nothing handles `say`
 define({ schema: chatSchema, websocketHandler: { on: { event: {} } } })
@@ -96,7 +96,7 @@ export const zodRoute = withTypeProvider<ZodTypeProvider>().defineWebsocketRoute
     init ({ query }) { expectType<number>()(query.page) },
     handleIn (message, _state, ws) {
       expectType<{ a: number }>()(message)
-      // @ts-expect-error -- the date, not its text
+      // @ts-expect-error -- the handler passes the Date, not its string
       if (message.a === 0) return ws.push({ at: '2026-01-01T00:00:00Z' })
       return ws.push({ at: new Date(message.a) })
     }

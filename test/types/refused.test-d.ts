@@ -1,4 +1,4 @@
-/* What must not compile. */
+/* Mistakes that must not compile. */
 import Fastify from 'fastify'
 import { Type, type TypeBoxTypeProvider } from '@fastify/type-provider-typebox'
 import websock, { typed, type WebsocketHandler } from '../../src/index.ts'
@@ -17,14 +17,14 @@ const schema = {
 }
 app.get('/push-list', {
   schema,
-  // @ts-expect-error -- a member of a list is checked too
+  // @ts-expect-error -- each message of an array is checked
   websocketHandler: { handleIn: (_m, _s, ws) => ws.push([{ count: 1 }, { cuont: 1 }]) }
 })
-// @ts-expect-error -- `init` may push no more than the others
+// @ts-expect-error -- `init` is bound by the `send` schema too
 app.get('/push-init', { schema, websocketHandler: { init: (_a, ws) => ws.push({}, 1) } })
 app.get('/push-raw', {
   schema: { websocket: { receive: Type.String() } },
-  // @ts-expect-error -- without a `send` schema only strings and bytes go out
+  // @ts-expect-error -- without a `send` schema only strings and bytes can be sent
   websocketHandler: { handleIn: (_m, _s, ws) => ws.push({ count: 1 }) }
 })
 app.get('/params-type', {
@@ -32,7 +32,7 @@ app.get('/params-type', {
   // @ts-expect-error -- a handler for other params
   websocketHandler: { init: ({ params }: { params: { id: number } }, ws) => ws.ok(params.id) }
 })
-// @ts-expect-error -- nothing is told apart by `kind`
+// @ts-expect-error -- `kind` is not a discriminator
 app.get('/field', { schema, websocketHandler: { on: { kind: { say () {} } } } })
 
 const opcodes = { websocket: { receive: typed<{ op: 1 } | { op: 2 }>() } }
@@ -43,28 +43,28 @@ const arrays = { websocket: { receive: typed<[2, string] | [3, string]>() } }
 app.get('/arrays', { schema: arrays, websocketHandler: { on: { 0: { 2 () {} } } } })
 
 // ── the guard
-// @ts-expect-error -- it is given the whole union
+// @ts-expect-error -- the guard receives the whole union
 app.get('/guard', { schema, websocketHandler: { guard (m) { void m.text }, handleIn () {} } })
-// @ts-expect-error -- it returns a result, no boolean
+// @ts-expect-error -- the guard returns a result, not a boolean
 app.get('/guard-boolean', { schema, websocketHandler: { guard: () => true, handleIn () {} } })
 app.get('/guard-push', {
   schema,
-  // @ts-expect-error -- it may send no more than the others
+  // @ts-expect-error -- the guard is bound by the `send` schema too
   websocketHandler: { guard: (_m, _s, ws) => ws.push({ count: 'one' }), handleIn () {} }
 })
-// @ts-expect-error -- also by timers
+// @ts-expect-error -- a timer's info must match the `info` schema
 app.get('/timer', { schema, websocketHandler: { init: (_a, ws) => { ws.postAfter('tock', 1) } } })
-// @ts-expect-error -- and nothing else may be expected from it
+// @ts-expect-error -- `handleInfo` cannot expect another type
 app.get('/info-in', { schema, websocketHandler: { handleInfo: (info: 'tock') => { void info } } })
 app.get('/state-push', {
   schema,
   websocketHandler: {
     init: (_a, ws) => ws.ok({ n: 1 }),
-    // @ts-expect-error -- also in a push
+    // @ts-expect-error -- the state in a push must have the type of init's
     handleIn: (_m, _s, ws) => ws.push([], { m: 1 })
   }
 })
-// @ts-expect-error -- `ws.ok` in `init` is given the state
+// @ts-expect-error -- in `init`, `ws.ok` needs the state
 app.get('/state-empty', { schema, websocketHandler: { init: (_a, ws) => ws.ok() } })
 app.get('/detail', {
   schema,
@@ -73,11 +73,11 @@ app.get('/detail', {
 })
 // @ts-expect-error -- `terminate` returns nothing
 app.get('/terminate', { schema, websocketHandler: { terminate: (_r, _s, ws) => ws.ok() } })
-// @ts-expect-error -- beside `wsHandler`
+// @ts-expect-error -- cannot be combined with `wsHandler`
 app.get('/foreign', { schema, wsHandler: () => {}, websocketHandler: {} })
-// @ts-expect-error -- `route` without a handler is for GET
+// @ts-expect-error -- a WebSocket route must use GET
 app.route({ method: 'POST', url: '/post', schema, websocketHandler: {} })
-// @ts-expect-error -- the plugin's alone
+// @ts-expect-error -- only the plugin has this option
 app.get('/plugin-option', { schema, websocketOptions: { maxConnections: 1 }, websocketHandler: {} })
 app.get('/codec', {
   schema,
@@ -87,22 +87,22 @@ app.get('/codec', {
   },
   websocketHandler: {}
 })
-// @ts-expect-error -- no such option of the plugin
+// @ts-expect-error -- a misspelt option
 void app.register(websock, { maxMessageByte: 1 })
-// @ts-expect-error -- of another type
+// @ts-expect-error -- an option of the wrong type
 void app.register(websock, { checkOrigin: 'https://example.com' })
 
-// ── a handler by its types
+// ── a handler with explicit types
 type Chat = WebsocketHandler<{
   Params: { id: string }
   Receive: string
   Send: number
   State: { n: number }
 }>
-// @ts-expect-error -- it pushes numbers
+// @ts-expect-error -- this handler sends numbers
 export const chat: Chat = { handleIn: (_message, _state, ws) => ws.push('1') }
 declare const ready: Chat
-// @ts-expect-error -- its messages are not this route's
+// @ts-expect-error -- the handler's messages differ from the route's
 app.get('/by-type', { schema, websocketHandler: ready })
 app.get('/fits', {
   schema: { params: schema.params, websocket: { receive: typed<string>(), send: typed<number>() } },

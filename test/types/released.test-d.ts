@@ -1,5 +1,5 @@
-// What programs of 0.2.0 and 0.3.0 do with types that have changed since, beside what is in
-// test/released/programs.
+// How programs for 0.2.0 and 0.3.0 use types that have changed since. test/released/programs has
+// more.
 import type { FastifyBaseLogger } from 'fastify'
 import type { ClientOptions, QueueOptions } from '../../src/client/index.ts'
 import {
@@ -22,7 +22,7 @@ export async function describe (...args: Parameters<NonNullable<Handler['handleI
   return result.type === 'ok' ? result.type : result.messages
 }
 
-// 0.2.0: `subscribe` returns nothing, so it may be the last word. 0.3.0: it returns a function.
+// 0.2.0: `subscribe` returns nothing, so a callback may return it. 0.3.0: it returns a function.
 const listener = { handleInfo (info: Said) { expectType<'said'>()(info.event) } }
 export const handler: Handler = {
   init: async (_args, ws) => {
@@ -60,7 +60,7 @@ class Bus implements Engine {
 }
 export const create = (log: FastifyBaseLogger): Engine => new Bus(log)
 
-// 0.2.0: `ping` is an object, and a queue has three bounds. 0.3.0: `ping: true`, and a pace.
+// 0.2.0: `ping` is an object, and a queue has three limits. 0.3.0: `ping: true`, and a pace.
 type Options = ClientOptions<{ send: Said, receive: Said }, 'event', 'ref'>
 export const paced: QueueOptions = { messagesPerSecond: 5 }
 export const readPace = ({ messagesPerSecond = 50 }: QueueOptions): number => messagesPerSecond

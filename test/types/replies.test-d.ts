@@ -45,17 +45,17 @@ app.get('/inline', {
           expectType<number>()(count)
           if (count > 9) return ws.stop('restart')
           if (count > 3) return ws.reply(new Error(), { count })
-          // @ts-expect-error a field has the wrong type
+          // @ts-expect-error -- a field has the wrong type
           ws.reply({ order: 'a', status: 'open' })
-          // @ts-expect-error the reply of another request
+          // @ts-expect-error -- the reply of another request
           ws.reply(null)
-          // @ts-expect-error this reply needs a value
+          // @ts-expect-error -- this reply needs a value
           ws.reply()
-          // @ts-expect-error a missing await
+          // @ts-expect-error -- a missing await
           ws.reply(Promise.resolve({ order: 1, status: 'open' as const }))
-          // @ts-expect-error a task that returns nothing
+          // @ts-expect-error -- a task that returns nothing
           ws.replyLater(async () => {})
-          // @ts-expect-error a state of another type
+          // @ts-expect-error -- a state of another type
           ws.reply({ order: 1, status: 'open' }, { count: '1' })
           return ws.replyLater(async () => ({ order: 1, status: 'open' }), { count: count + 1 })
         },
@@ -65,7 +65,7 @@ app.get('/inline', {
           if (count === 3) return replyLater(async () => {})
           return reply()
         },
-        // @ts-expect-error this message is not a request
+        // @ts-expect-error -- this message is not a request
         typing: (_message, _state, ws) => { ws.reply() }
       }
     }
@@ -79,7 +79,7 @@ app.get('/missing', {
     init: (_args, ws) => ws.ok({ count: 0 }),
     on: {
       event: {
-        // @ts-expect-error one path has no reply
+        // @ts-expect-error -- one path has no reply
         async buy (_message, { count }, ws) {
           if (count > 0) return ws.reply({ order: 1, status: 'open' })
         },
@@ -96,7 +96,7 @@ const buy: Callbacks['buy'] = async ({ item }, { count }, ws) =>
   ws.reply({ order: item.length, status: 'open' }, { count: count + 1 })
 const cancel: Callbacks['cancel'] = (_message, _state, ws) => ws.reply()
 const typing: Callbacks['typing'] = (_message, _state, ws) => ws.push({ event: 'sold' })
-// @ts-expect-error a push is not a reply
+// @ts-expect-error -- a push is not a reply
 export const pushes: Callbacks['cancel'] = (_message, _state, ws) => ws.push({ event: 'sold' })
 
 app.get('/by-reference', {
@@ -149,7 +149,7 @@ Fastify().get<Generics>('/generics', {
     on: {
       event: {
         add ({ by }, state, ws) {
-          // @ts-expect-error not a number
+          // @ts-expect-error -- not a number
           ws.reply('1')
           return ws.reply(state.count + by)
         }
@@ -190,7 +190,7 @@ export async function useContracts (): Promise<void> {
   const order = await client.request({ event: 'buy', item: 'tea' })
   expectType<{ order: number, status: 'open' }>()(order)
   expectType<null>()(await client.request({ event: 'cancel' }))
-  // @ts-expect-error this message is not a request
+  // @ts-expect-error -- this message is not a request
   await client.request({ event: 'typing' })
 
   const clockClient = connect<ContractOf<typeof clock>, 'type'>('/', { field: 'type' })

@@ -1,4 +1,4 @@
-/* How State is inferred from `init`, and where it stops. */
+/* How the state's type is inferred from `init`, and the limits of that inference. */
 import Fastify from 'fastify'
 import { Type, type Static, type TypeBoxTypeProvider } from '@fastify/type-provider-typebox'
 import type { NoStateFromInitAbove, Result, WebsocketContext } from '../../src/index.ts'
@@ -26,7 +26,7 @@ app.get('/async-and-branches', {
   }
 })
 
-// Literals widen; the fix is to say the state.
+// Literal types are widened. An explicit type argument prevents that.
 app.get('/widened', {
   schema,
   websocketHandler: {
@@ -34,7 +34,7 @@ app.get('/widened', {
     terminate (_r, s) { same<typeof s, { phase: string, user: null }>(true) }
   }
 })
-app.get('/said', {
+app.get('/explicit', {
   schema,
   websocketHandler: {
     init: (_a, ws) => ws.ok<Phased>({ phase: 'lobby', user: null }),
@@ -61,11 +61,11 @@ app.get('/no-init', {
 // `init` must come before the callbacks that use the state.
 app.get('/init-below', {
   schema,
-  // @ts-expect-error -- State was fixed to none before init was looked at
+  // @ts-expect-error -- the state was inferred before TypeScript reached `init`
   websocketHandler: { terminate (_r, s) { void s.n }, init: (_a, ws) => ws.ok({ n: 1 }) }
 })
 
-// `route` infers as `get` does, and each callback and result has the state of init.
+// `route` infers like `get`, and every callback and result has the state of `init`.
 app.route({
   method: 'GET',
   url: '/all',

@@ -1,4 +1,4 @@
-/* Topics that carry their types. */
+/* Typed topics. */
 import Fastify from 'fastify'
 import { Type, type TypeBoxTypeProvider } from '@fastify/type-provider-typebox'
 import {
@@ -24,27 +24,27 @@ app.get('/rooms/:room', {
   schema: { websocket: { send, info: typed<Tick | 'other'>() } },
   websocketHandler: {
     async init (_args, ws) {
-      // Fewer messages and infos than the route has are fine.
+      // A topic may use a subset of the route's messages and infos.
       ws.subscribe(room)
       ws.subscribe('untyped')
-      // @ts-expect-error -- a count cannot be sent here
+      // @ts-expect-error -- this route cannot send a count
       ws.subscribe(messages)
-      // @ts-expect-error -- nor are such infos taken
+      // @ts-expect-error -- this route does not accept such infos
       ws.subscribe(topic<{ Info: string }>('strings'))
-      // @ts-expect-error -- nor is any object with a name a topic
+      // @ts-expect-error -- an object with a name is not a topic
       ws.subscribe({ name: 'x' })
       ws.track(messages, 'ann', { since: 1 })
       expectType<Followed>()(await ws.follow(kept, 'since', { last: 50 }))
-      // @ts-expect-error -- a count cannot be sent here
+      // @ts-expect-error -- this route cannot send a count
       await ws.follow(topic<{ Message: Count }>('counts', { keep }))
-      // @ts-expect-error -- a name does not say what is kept
+      // @ts-expect-error -- a plain name has no retention
       await ws.follow('kept')
-      // @ts-expect-error -- each follower gets it
+      // @ts-expect-error -- a kept topic cannot exclude the sender
       ws.broadcast(kept, { event: 'said', text: 'hi' })
     }
   }
 })
-// @ts-expect-error -- without a `send` schema only strings and bytes go out
+// @ts-expect-error -- without a `send` schema only strings and bytes can be sent
 app.get('/raw', { websocketHandler: { init: (_args, ws) => ws.subscribe(room) } })
 
 const { websock } = app
@@ -52,24 +52,24 @@ expectType<void>()(websock.broadcast(messages, { event: 'count', count: 1 }, { e
 expectType<Promise<Position | undefined>>()(websock.broadcast(kept, { event: 'said', text: 'hi' }))
 const ref: string | undefined = 'ref'
 void websock.broadcast(kept, { event: 'said', text: 'hi' }, { id: ['ann', ref] })
-// @ts-expect-error -- a plain topic knows no ids
+// @ts-expect-error -- only kept topics deduplicate
 websock.broadcast(messages, { event: 'count', count: 1 }, { id: 'ann' })
 websock.publish('untyped', 5)
 // @ts-expect-error -- `tick` is a number
 websock.publish(room, { tick: '1' })
-// @ts-expect-error -- nothing is published on it
+// @ts-expect-error -- this topic has no infos
 websock.publish(messages, { tick: 1 })
-// @ts-expect-error -- and nothing broadcast on this
+// @ts-expect-error -- this topic has no messages
 websock.broadcast(infos, { event: 'said', text: 'hi' })
-// @ts-expect-error -- a topic without types carries nothing
+// @ts-expect-error -- a topic without types accepts nothing
 websock.broadcast(topic('bare'), 'x')
 websock.subscribe(room, { handleInfo (info) { expectType<Tick>()(info) } })
-// @ts-expect-error -- the infos of the topic are no strings
+// @ts-expect-error -- the infos of the topic are not strings
 websock.subscribe(room, { handleInfo (info: string) { void info } })
 expectType<PresenceEntry[]>()(websock.presence(room))
 // @ts-expect-error -- a misspelt type
 topic<{ Messages: Said }>('x')
 // @ts-expect-error -- a kept topic carries broadcasts only
 topic<{ Message: Said, Info: Tick }>('kept', { keep })
-// @ts-expect-error -- both bounds are needed
+// @ts-expect-error -- both limits are required
 topic('kept', { keep: { messages: 50 } })
