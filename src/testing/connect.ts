@@ -2,26 +2,33 @@ import type { RequestOptions } from 'node:https'
 import type { AddressInfo, Server as NetServer } from 'node:net'
 import { Server as TlsServer } from 'node:tls'
 import type { FastifyInstance } from 'fastify'
+import { findRouteOfClient, receivesRawFrames } from './find-route.ts'
 import { TestConnection } from './test-connection.ts'
 import { Transcript } from './transcript.ts'
 import type { Contract, ExpectOptions, Received, Sent } from './types.ts'
 import { askForUpgrade, type UpgradeOptions } from './upgrade.ts'
 
+/** The options of {@link connect}. `F` is the name of the discriminator. */
 export interface ConnectOptions<F extends string = 'event'>
   extends ExpectOptions<F>, UpgradeOptions {}
 
-/**
- * The part of a Fastify instance that `connect` uses. It fits instances with any type parameters.
- */
+/** The part of a Fastify instance that `connect` uses, so that any type parameters fit. */
 export type AnyApp = Pick<FastifyInstance, 'server' | 'listen'> & { ready (): PromiseLike<unknown> }
 
 /**
- * Opens a WebSocket to an app, over TCP. An app that does not listen yet is made to listen on a
- * free port of 127.0.0.1. The test must close the app.
+ * Opens a WebSocket to an app over TCP. If the app is not listening yet, it is started on a free
+ * port of 127.0.0.1. The test must close the app.
  *
- * `R`: a route of `defineWebsocketRoute`, or a contract. `url`: path and query, as a browser takes
- * them. Resolves also when the upgrade is refused: see `refused`. Rejects when there is no answer
- * within `timeoutMs`.
+ * A rejected upgrade also resolves: see `refused`. Rejects if there is no response within
+ * `timeoutMs`.
+ *
+ * @typeParam R A route from `defineWebsocketRoute`, or a contract.
+ * @param url A path with an optional query string. It is encoded as a browser would encode it.
+ *
+ * @example
+ * await using client = await connect<typeof chatRoute>(app, '/chat/lobby?nick=ann')
+ * client.send({ event: 'say', text: 'Hello!' })
+ * const { text } = await client.next('said')
  */
 export async function connect<R = unknown, F extends string = 'event'> (
   app: AnyApp, url: string | URL, options: ConnectOptions<F> = {}
@@ -29,12 +36,13 @@ export async function connect<R = unknown, F extends string = 'event'> (
   const fail = new Transcript().expectation()
   await listen(app)
   const { server } = app
-  const where = { ...addressOf(server), path: encodePath(String(url)) }
-  const answer = await askForUpgrade(where, server instanceof TlsServer, options, fail)
-  return new TestConnection(answer, options)
+  const target = { ...addressOf(server), path: encodePath(String(url)) }
+  const answer = await askForUpgrade(target, server instanceof TlsServer, options, fail)
+  const route = answer.refused === undefined ? findRouteOfClient(app, answer.socket) : undefined
+  return new TestConnection(answer, options, { isRawRoute: receivesRawFrames(route) })
 }
 
-/** Encodes a path as browsers do. One that needs no encoding stays as it is, dots included. */
+/** Encodes a path as browsers do. A path that needs no encoding is left alone, even `/../`. */
 function encodePath (url: string): string {
   if (url.startsWith('/') && !/[^!-~]|["#'<>\\^`{}]/.test(url)) return url
   const { pathname, search } = new URL(url.startsWith('/') ? `ws://localhost${url}` : url, BASE)
@@ -43,7 +51,7 @@ function encodePath (url: string): string {
 
 const BASE = 'ws://localhost/'
 
-// Two clients may connect at once to an app that does not listen yet.
+// Lets concurrent calls of `connect` share one `listen`.
 const listening = new WeakMap<object, Promise<unknown>>()
 
 async function listen (app: AnyApp): Promise<void> {
@@ -57,10 +65,10 @@ async function listen (app: AnyApp): Promise<void> {
 }
 
 function addressOf (server: NetServer): RequestOptions {
-  // Certificates of tests are self-signed.
+  // The certificate of an app under test is usually self-signed.
   const options = { agent: false, rejectUnauthorized: false }
   const address = server.address() as AddressInfo | string
   if (typeof address === 'string') return { ...options, socketPath: address }
-  const isAny = address.address === '::' || address.address === '0.0.0.0'
-  return { ...options, host: isAny ? 'localhost' : address.address, port: address.port }
+  const isWildcard = address.address === '::' || address.address === '0.0.0.0'
+  return { ...options, host: isWildcard ? 'localhost' : address.address, port: address.port }
 }

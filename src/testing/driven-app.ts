@@ -1,27 +1,29 @@
 import { duplexPair, type Duplex } from 'node:stream'
 import { Server as TlsServer } from 'node:tls'
 import type { FastifyInstance } from 'fastify'
-import { parseAddress } from '../asyncapi/address.ts'
 import type { Connection } from '../server/connection/connection.ts'
 import { FST_WEBSOCK_UNEXPECTED } from '../server/errors.ts'
 import { findInternals, type Internals } from '../server/plugin/plugin.ts'
-import { HandClock } from './hand-clock.ts'
+import { ManualClock } from './manual-clock.ts'
 import { now, turn } from './real-time.ts'
 import type { Expectation } from './transcript.ts'
 
-// After this many idle turns no bytes are in transit between the two ends of a stream in memory.
-const QUIET_TURNS = 3
+/** After this many idle event loop turns, no bytes are in transit in an in-memory stream. */
+const IDLE_TURNS = 3
 
-const driven = new WeakMap<object, DrivenApp>()
+const drivenApps = new WeakMap<object, DrivenApp>()
 
-/** An app whose connections of `drive` share one clock, which the test advances. */
+/** What the connections of `drive` to one app share: a fake clock, and the wait for idleness. */
 export class DrivenApp {
-  readonly clock = new HandClock()
-  /** True when a callback did not end in time. */
-  isStuck = false
   readonly app: FastifyInstance
-  readonly #internals: Internals
+  readonly clock = new ManualClock()
+  /** The connections that `settle` waits for. */
   readonly connections = new Set<Connection>()
+  /** True once a callback has not finished in time. */
+  isStuck = false
+  readonly #internals: Internals
+  /** Connections whose background work has outlasted one step, and is no longer awaited. */
+  readonly #overdue = new WeakSet<Connection>()
 
   private constructor (app: FastifyInstance, internals: Internals) {
     this.app = app
@@ -35,77 +37,65 @@ export class DrivenApp {
     if (internals === undefined) {
       throw new FST_WEBSOCK_UNEXPECTED('an app without fastify-websock: register it first')
     }
-    const found = driven.get(app.server) ?? new DrivenApp(app, internals)
-    driven.set(app.server, found)
-    return found
+    const drivenApp = drivenApps.get(app.server) ?? new DrivenApp(app, internals)
+    drivenApps.set(app.server, drivenApp)
+    return drivenApp
   }
 
-  /** The URL of the route with this handler, with params and query filled in. */
-  urlOf (handler: object, params: object, query: object): string {
-    const route = this.#internals.onRoute.routes
-      .find(({ declared }) => declared.websocketHandler === handler)
-    if (route === undefined) {
-      throw new FST_WEBSOCK_UNEXPECTED(
-        'an app that does not have this route: declare it before `drive`'
-      )
-    }
-    const { address, parameters } = parseAddress(route.declared.url)
-    const path = parameters.reduce((filled, { name, key, optional }) => {
-      const value = (params as Record<string, unknown>)[key]
-      if (value === undefined && !optional) {
-        throw new FST_WEBSOCK_UNEXPECTED(`no param \`${key}\` for ${address}`)
-      }
-      const text = String(value ?? '')
-      return filled.replace(`{${name}}`, () =>
-        key === '*' ? encodeURI(text) : encodeURIComponent(text)
-      )
-    }, address)
-    const search = new URLSearchParams(
-      Object.entries(query).flatMap(([key, value]) =>
-        [value]
-          .flat()
-          .filter((item) => item !== undefined)
-          .map((item): [string, string] => [key, String(item)])
-      )
-    )
-    return search.size === 0 ? path : `${path}?${search.toString()}`
-  }
-
-  /** Returns both ends of a stream in memory. The server uses the second. */
-  openStream (): [Duplex, Duplex] {
-    const [ours, theirs] = duplexPair()
-    // The end of one side closes the other, as with a socket. It closes a turn later, because the
-    // bytes written before must be read first.
-    theirs.once('close', () => { setImmediate(() => ours.destroy()) })
-    ours.once('close', () => { setImmediate(() => theirs.destroy()) })
-    Object.assign(theirs, { remoteAddress: '127.0.0.1' })
+  /** Connects an in-memory stream to the app's HTTP server, and returns both of its ends. */
+  openStream (): [clientEnd: Duplex, serverEnd: Duplex] {
+    const [clientEnd, serverEnd] = duplexPair()
+    // As with a socket, closing one end closes the other. The delay lets it read what was written.
+    serverEnd.once('close', () => { setImmediate(() => clientEnd.destroy()) })
+    clientEnd.once('close', () => { setImmediate(() => serverEnd.destroy()) })
+    Object.assign(serverEnd, { remoteAddress: '127.0.0.1' })
     const { server } = this.app
-    server.emit(server instanceof TlsServer ? 'secureConnection' : 'connection', theirs)
-    return [ours, theirs]
+    server.emit(server instanceof TlsServer ? 'secureConnection' : 'connection', serverEnd)
+    return [clientEnd, serverEnd]
   }
 
-  find (stream: Duplex): Connection {
+  /** Returns the connection on this stream, and adds it to `connections`. */
+  adopt (serverEnd: Duplex): Connection {
     for (const connection of this.#internals.registry.values()) {
-      if (connection.options.socket !== stream) continue
+      if (connection.options.socket !== serverEnd) continue
       this.connections.add(connection)
       return connection
     }
     throw new FST_WEBSOCK_UNEXPECTED('the connection ended before `drive` could find it')
   }
 
-  /** Resolves when all driven connections of the app are idle. Rejects after `timeoutMs`. */
+  /** Resolves when all connections are idle. Rejects if a callback outlasts `timeoutMs`. */
   async settle (timeoutMs: number, fail: Expectation): Promise<void> {
     const deadline = now() + timeoutMs
-    for (let quiet = 0; quiet < QUIET_TURNS;) {
+    for (let idleTurns = 0; idleTurns < IDLE_TURNS;) {
       await turn()
-      // A callback that asks the client ends when the test has sent the answer.
-      const isBusy = [...this.connections].some(({ callbackAsks, callbackRuns, mailbox }) =>
-        !callbackAsks && (callbackRuns || mailbox.length > 0))
-      quiet = isBusy ? 0 : quiet + 1
-      if (now() > deadline) {
+      const connections = [...this.connections]
+      const hasCallback = connections.some(hasPendingCallback)
+      const working = connections.filter((connection) => this.#hasBackgroundWork(connection))
+      idleTurns = hasCallback || working.length > 0 ? 0 : idleTurns + 1
+      if (now() <= deadline) continue
+      if (hasCallback) {
         this.isStuck = true
         throw fail(`a callback still runs after ${timeoutMs} ms`)
       }
+      // Compatibility (0.4.0): steps did not wait for this work. A test that blocks `terminate` or
+      // the broker until after the step would fail if this were an error.
+      for (const connection of working) this.#overdue.add(connection)
     }
   }
+
+  /** Whether the connection is terminating, replaying history, or sending queued messages. */
+  #hasBackgroundWork (connection: Connection): boolean {
+    if (this.#overdue.has(connection) || connection.callbackAsks) return false
+    // A connection leaves the registry when `terminate` has finished and its socket has closed.
+    if (connection.ending) return this.#internals.registry.get(connection.id) !== undefined
+    // Steps do not wait for tasks, and a task may never stop sending.
+    const isSending = connection.bufferedBytes > 0 && connection.running === undefined
+    return isSending || connection.membership.isReplaying
+  }
+}
+
+/** A callback that awaits `ws.ask` does not count: it needs the test's next step to finish. */
+function hasPendingCallback ({ callbackAsks, callbackRuns, mailbox }: Connection): boolean {
+  return !callbackAsks && (callbackRuns || mailbox.length > 0)
 }

@@ -1,9 +1,9 @@
 import { MAX_TIMER_MS } from '../server/event-loop.ts'
 
-// Saved when the module loads, because the tests of users may mock them later.
+// Captured at import, so that the timeouts of the helpers still work under a user's fake timers.
 const { clearTimeout, performance, setImmediate, setTimeout } = globalThis
 
-/** The time of a monotonic clock in milliseconds. Tests cannot mock it. */
+/** Monotonic time in milliseconds, unaffected by fake timers. */
 export function now (): number {
   return performance.now()
 }
@@ -14,7 +14,7 @@ export function after (ms: number, task: () => void): () => void {
   return () => clearTimeout(timer)
 }
 
-/** Resolves at the end of this turn of the event loop. */
+/** Resolves after pending I/O callbacks have run, like `setImmediate`. */
 export async function turn (): Promise<void> {
   await new Promise<void>((resolve) => { setImmediate(resolve) })
 }

@@ -5,6 +5,7 @@ import {
 } from '../server/protocol/close-payload.ts'
 import { closeCodes } from '../wire/close-codes.ts'
 import { isCodec, plainJson, type AnyCodec } from '../wire/codec.ts'
+import type { RawMessage } from '../wire/frame.ts'
 import { Changes } from './changes.ts'
 import { buildClientFrame, ServerFrames, type FrameKind, type WholeFrame } from './client-frames.ts'
 import { Inbox } from './inbox.ts'
@@ -15,11 +16,20 @@ import { Transcript, type Expectation } from './transcript.ts'
 import type { ClosedWith, ExpectOptions, Refusal } from './types.ts'
 import type { Answer } from './upgrade.ts'
 
-const MAX_SHOWN = 200
+/** Enough bytes for a line of the transcript, in any encoding. */
+const MAX_TRANSCRIBED_BYTES = 800
+
+/** What `connect` and `drive` know about the server. */
+interface ServerSide {
+  /** True if the route has no `receive` schema. */
+  readonly isRawRoute: boolean
+  /** Resolves when the handler is idle. Only `drive` can tell. */
+  readonly settle?: () => Promise<void>
+}
 
 /**
- * The WebSocket client of a test. Each wait rejects with the transcript when the expected event
- * does not come in time or can no longer come.
+ * The WebSocket client that `connect` returns. When an expected event does not happen in time, or
+ * no longer can, the method rejects with FST_WEBSOCK_UNEXPECTED and a transcript.
  */
 export class TestConnection<
   In, Out, F extends string = 'event',
@@ -29,22 +39,26 @@ export class TestConnection<
   C = any
 > implements AsyncDisposable {
   /**
-   * The answer to the upgrade, when it was not the 101. Then the client can neither send nor
-   * receive.
+   * The HTTP response, if the upgrade was rejected. The client can then neither send nor receive.
+   *
+   * @example
+   * assert.equal(client.refused?.statusCode, 401)
    */
   readonly refused: Refusal | undefined
-  /** The headers of the answer to the upgrade. */
+  /** The headers of the handshake response. */
   readonly headers: Refusal['headers']
+  /** The subprotocol that the server selected, or null. */
   readonly subprotocol: string | null
   /**
-   * The stream of the connection: `pause()` simulates a client that does not read, `destroy()` a
-   * client that vanishes.
+   * The underlying stream. `pause()` simulates a client that does not read, and `destroy()` a
+   * dropped connection.
    */
   readonly socket: Duplex
-  /** All received messages, taken or not, except replies to `request` and `join`. */
+  /** All received messages, read or not, except replies to `request` and `join`. */
   readonly received: In[] = []
   readonly #options: Required<Omit<ExpectOptions<string>, 'codec'>>
   readonly #codec: AnyCodec | 'raw'
+  readonly #isRawRoute: boolean
   #problem: string | undefined
   readonly #transcript = new Transcript()
   readonly #frames = new ServerFrames()
@@ -57,13 +71,14 @@ export class TestConnection<
   constructor (
     answer: Answer,
     { field = 'event' as F, codec = plainJson, timeoutMs = 3000 }: ExpectOptions<F>,
-    settle?: () => Promise<void>
+    { isRawRoute, settle }: ServerSide
   ) {
     this.refused = answer.refused
     this.headers = answer.headers
     this.subprotocol = answer.headers['sec-websocket-protocol'] as string | undefined ?? null
     this.socket = answer.socket
     this.#options = { field, timeoutMs }
+    this.#isRawRoute = isRawRoute
     this.#codec = codec === 'raw' || isCodec(codec)
       ? codec
       : codec[this.subprotocol ?? ''] ?? plainJson
@@ -74,17 +89,24 @@ export class TestConnection<
     else this.#transcript.add(`refused: ${answer.refused.statusCode} ${answer.refused.body}`)
   }
 
-  /** The events so far, one a line. */
+  /** The latest events on the connection, one per line. */
   get transcript (): string {
     return this.#transcript.toString()
   }
 
-  /** Prepares the error of an expectation. Its stack begins at the caller of `from`. */
+  /** Returns a function that builds an error with the transcript and the stack of this call. */
   expectation (from?: (...args: never[]) => unknown): Expectation {
     return this.#transcript.expectation(from)
   }
 
+  /**
+   * Encodes and sends a message. On a route without a `receive` schema, `{ opcode, data }` is sent
+   * as that frame. Throws if the connection is not open.
+   */
   send (message: Out): void {
+    if (this.#isRawRoute && this.#codec === plainJson && isRawMessage(message)) {
+      return this.sendRaw(message.data)
+    }
     if (this.#codec !== 'raw') return this.sendRaw(this.#codec.encode(message))
     const { data } = message as { data: string | Uint8Array }
     this.sendRaw(typeof message === 'string' || message instanceof Uint8Array ? message : data)
@@ -124,42 +146,43 @@ export class TestConnection<
     this.#write(typeof data === 'string' ? 'text' : 'binary', Buffer.from(data as string))
   }
 
-  /** Sends a ping. At most 125 bytes. */
+  /** Sends a ping with up to 125 bytes of data. */
   ping (data: string | Uint8Array = ''): void {
     this.#write('ping', Buffer.from(data as string))
   }
 
-  /**
-   * Takes the first message that the test has not taken yet. With a value, the first one whose
-   * field has this value.
-   */
+  /** Resolves with the oldest unread message. */
   next (): Promise<In>
+  /**
+   * Resolves with the oldest unread message of this kind. Other messages stay unread, in order.
+   *
+   * @example
+   * const { text } = await client.next('said')
+   */
   next<V extends FieldValue<In, F>> (value: V): Promise<MessageWith<In, F, V>>
   async next (value?: unknown): Promise<unknown> {
     return this.#inbox.next(value as FieldValue<In, F>)
   }
 
-  /** Takes the first message for which the predicate returns true. */
+  /** Resolves with the oldest unread message that the type guard accepts. */
   nextWhere<M extends In> (predicate: (message: In) => message is M): Promise<M>
+  /** Resolves with the oldest unread message that matches. Other messages stay unread. */
   nextWhere (predicate: (message: In) => boolean): Promise<In>
   async nextWhere (predicate: (message: In) => boolean): Promise<In> {
     return this.#inbox.nextWhere(predicate)
   }
 
-  /**
-   * Resolves when there is no untaken message, none arrives within `ms`, and the connection stays
-   * open.
-   */
+  /** Resolves if no message is unread, none arrives for `ms`, and the connection stays open. */
   async silence (ms: number): Promise<void> {
     return this.#inbox.silence(ms)
   }
 
-  /** The problem for which the client has destroyed its socket: a frame that it cannot parse. */
+  /** Set when the client has dropped the connection because it could not parse a frame. */
   get problem (): string | undefined { return this.#problem }
 
   /**
-   * Resolves when the connection has ended, by either side. The time limit starts at the first
-   * `await`.
+   * Resolves with the close code and reason when either side has closed the connection. The timeout
+   * starts when the promise is awaited.
    */
   get closed (): Promise<ClosedWith> {
     const fail = this.#transcript.expectation()
@@ -171,7 +194,7 @@ export class TestConnection<
     }
   }
 
-  /** Sends a close frame and waits for the end. */
+  /** Sends a close frame and resolves like `closed`. */
   async close (code: number = closeCodes.normal, reason = ''): Promise<ClosedWith> {
     const fail = this.#transcript.expectation()
     if (!this.#closeSent && this.#closed === undefined) {
@@ -181,10 +204,7 @@ export class TestConnection<
     return this.#untilClosed(fail)
   }
 
-  /**
-   * Closes the connection in any state. Destroys the socket when the connection does not close in
-   * time.
-   */
+  /** Closes the connection if it is open. Destroys the socket if that takes too long. */
   async [Symbol.asyncDispose] (): Promise<void> {
     if (this.refused === undefined && this.#closed === undefined) await this.close().catch(() => {})
     this.socket.destroy()
@@ -212,7 +232,7 @@ export class TestConnection<
 
   #receive ({ kind, payload }: WholeFrame): void {
     if (kind === 'close') return this.#receiveClose(payload)
-    this.#transcript.add(`← ${kind === 'text' ? '' : `${kind} `}${show(kind, payload)}`)
+    this.#transcript.add(`← ${kind === 'text' ? '' : `${kind} `}${describePayload(kind, payload)}`)
     if (kind === 'ping') this.#write('pong', payload)
     if (kind !== 'text' && kind !== 'binary') return
     for (const message of this.#decode(kind, payload)) {
@@ -240,7 +260,7 @@ export class TestConnection<
     try {
       return [...codec.decodeAll?.(data as never) ?? [codec.decode?.(data as never)]]
     } catch (error) {
-      // A route without schemas sends any text.
+      // A route without a `send` schema may send text that is not JSON.
       if (codec === plainJson) return [data]
       throw new Error(`${(error as Error).message} (option \`codec\`)`, { cause: error })
     }
@@ -258,7 +278,7 @@ export class TestConnection<
     this.#checkOpen(fail)
     if (this.#closed !== undefined) throw fail('nothing can be sent: the connection has ended')
     if (kind !== 'pong') {
-      this.#transcript.add(`→ ${kind === 'text' ? '' : `${kind} `}${show(kind, payload)}`)
+      this.#transcript.add(`→ ${kind === 'text' ? '' : `${kind} `}${describePayload(kind, payload)}`)
     }
     this.socket.write(buildClientFrame(kind, payload))
   }
@@ -293,8 +313,14 @@ export class TestConnection<
   }
 }
 
-function show (kind: FrameKind, payload: Buffer): string {
-  if (kind === 'text') return payload.toString('utf8', 0, MAX_SHOWN * 4)
+function isRawMessage (message: unknown): message is RawMessage {
+  const { opcode, data } = (message ?? {}) as { opcode?: unknown, data?: unknown }
+  if (opcode === 'text') return typeof data === 'string'
+  return opcode === 'binary' && data instanceof Uint8Array
+}
+
+function describePayload (kind: FrameKind, payload: Buffer): string {
+  if (kind === 'text') return payload.toString('utf8', 0, MAX_TRANSCRIBED_BYTES)
   if (kind === 'close') {
     return `${payload.length < 2 ? '' : payload.readUInt16BE()} ${payload.toString('utf8', 2)}`
   }

@@ -4,18 +4,18 @@ import { now } from './real-time.ts'
 const MAX_LINES = 40
 const MAX_LINE_LENGTH = 200
 
-/** Creates the error of an expectation that was not met. */
+/** Creates the error for a failed expectation, with the transcript and the test's stack trace. */
 export type Expectation = (problem: string) => Error
 
-/** The events of one connection, for the text of an error. */
+/** The latest events on one connection. Errors include them, to show what happened instead. */
 export class Transcript {
-  readonly #begun = now()
+  readonly #startedAt = now()
   #lines: string[] = []
   #omitted = 0
 
   add (line: string): void {
-    const short = line.length > MAX_LINE_LENGTH ? `${line.slice(0, MAX_LINE_LENGTH)}…` : line
-    this.#lines.push(`${(now() - this.#begun).toFixed(0).padStart(6)} ms  ${short}`)
+    const truncated = line.length > MAX_LINE_LENGTH ? `${line.slice(0, MAX_LINE_LENGTH)}…` : line
+    this.#lines.push(`${(now() - this.#startedAt).toFixed(0).padStart(6)} ms  ${truncated}`)
     if (this.#lines.length <= MAX_LINES) return
     this.#lines.shift()
     this.#omitted++
@@ -27,13 +27,14 @@ export class Transcript {
   }
 
   /**
-   * Prepares the error of an expectation: an error created in a timer would not have the test's
-   * stack. The stack begins at the caller of `from`, outside of this folder.
+   * Captures the stack trace now, for an error that may be needed later. An error created in a
+   * timer would not point to the line in the test. Frames of this folder, and those from `from`
+   * inwards, are left out.
    */
   expectation (from?: (...args: never[]) => unknown): Expectation {
-    const here: { stack?: string } = {}
-    Error.captureStackTrace(here, from)
-    const [, ...frames] = (here.stack ?? '').split('\n')
+    const captured: { stack?: string } = {}
+    Error.captureStackTrace(captured, from)
+    const [, ...frames] = (captured.stack ?? '').split('\n')
     const stack = frames.slice(frames.findIndex((frame) => !frame.includes(__dirname)))
     return (problem) => {
       const events = this.toString()

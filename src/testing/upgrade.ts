@@ -13,27 +13,28 @@ import { isCodec } from '../wire/codec.ts'
 import type { ExpectOptions, Refusal } from './types.ts'
 
 export interface UpgradeOptions {
+  /** Additional request headers, such as `cookie`, `origin` or `authorization`. */
   readonly headers?: OutgoingHttpHeaders
-  /** The subprotocols that the client offers, best first. */
+  /** The subprotocols that the client offers, in order of preference. */
   readonly subprotocols?: readonly string[]
 }
 
-/** The answer of a server to an upgrade. */
+/** The server's response to an upgrade request. */
 export interface Answer {
   readonly headers: IncomingHttpHeaders
   readonly socket: Duplex
   /** The bytes that arrived with the 101. They may contain the first frames. */
   readonly head: Buffer
-  /** Undefined when the answer is the 101. */
+  /** Undefined when the upgrade succeeded. */
   readonly refused: Refusal | undefined
 }
 
 /**
- * Sends an upgrade request (RFC 6455 §4.1). Resolves in the turn in which the answer arrives, so
- * that a listener misses no frame. Rejects when there is no answer in time.
+ * Sends an upgrade request (RFC 6455 §4.1). Resolves in the same event loop turn as the response,
+ * so that the caller can listen before any frame is lost. Rejects after `timeoutMs`.
  */
 export async function askForUpgrade (
-  where: RequestOptions,
+  target: RequestOptions,
   isTls: boolean,
   { headers = {}, codec = 'raw', timeoutMs = 3000, ...options }:
   UpgradeOptions & Pick<ExpectOptions<string>, 'codec' | 'timeoutMs'>,
@@ -41,7 +42,7 @@ export async function askForUpgrade (
 ): Promise<Answer> {
   const { subprotocols = codec === 'raw' || isCodec(codec) ? [] : Object.keys(codec) } = options
   const request = (isTls ? requestHttps : requestHttp)({
-    ...where,
+    ...target,
     headers: {
       connection: 'Upgrade',
       upgrade: 'websocket',
@@ -53,7 +54,7 @@ export async function askForUpgrade (
   })
   return new Promise((resolve, reject) => {
     const cancel = after(timeoutMs, () => {
-      reject(fail(`no answer to the upgrade of ${where.path} within ${timeoutMs} ms`))
+      reject(fail(`no answer to the upgrade of ${target.path} within ${timeoutMs} ms`))
       request.destroy()
     })
     request.on('error', reject).on('close', cancel)

@@ -100,8 +100,9 @@ export class ClientRequests {
     const { questions } = this.#connection.route
     // A message may merely mention a request, for example to report progress.
     const expectsRefField = this.#pendingInRefField.has(ref) || !this.#hasCustomRefs
-    if (expectsRefField && !hasRefField(answer, ref) && questions.isOrdinary(answer)) return false
-    this.#questions.settle(ref, () => questions.check(answer, ref))
+    const isInRefField = hasRefField(answer, ref)
+    if (expectsRefField && !isInRefField && questions.isOrdinary(answer)) return false
+    this.#questions.settle(ref, () => questions.check(answer, isInRefField))
     return true
   }
 

@@ -2,7 +2,6 @@ import type { AnyCodec } from '../../wire/codec.ts'
 import type { OutgoingFrame } from '../../wire/frame.ts'
 import type { QuestionCodec } from '../connection/route-context.ts'
 import { FST_WEBSOCK_NO_ANSWER, FST_WEBSOCK_UNSENDABLE } from '../errors.ts'
-import { hasRefField } from '../questions.ts'
 import { Mismatch, type Check } from './check.ts'
 import type { Encode, EncodeWith } from './encode.ts'
 import { buildSplit } from './split.ts'
@@ -32,10 +31,8 @@ export function buildQuestions (options: QuestionOptions): QuestionCodec {
   return {
     encode: (question, ref) => encodeQuestion(question, ref, options),
     split: buildSplit(decoder),
-    check (answer, ref) {
-      const result = hasRefField(answer, ref)
-        ? checkEitherWay(answer as object, checkAnswer)
-        : checkAnswer(answer)
+    check (answer, hasRef) {
+      const result = hasRef ? checkEitherWay(answer as object, checkAnswer) : checkAnswer(answer)
       if (!(result instanceof Mismatch)) return result
       throw new FST_WEBSOCK_NO_ANSWER(`it sent one that does not match: ${result.message}`)
     },

@@ -70,6 +70,12 @@ export class ScopedMembership extends Membership<ScopedMembershipOwner> {
     this.encoder = encoder
   }
 
+  override get isReplaying (): boolean {
+    const cursors = this.#cursors
+    return [...cursors.scopes].some((scope) => [...cursors.keysOf(scope)]
+      .some((topic) => cursors.holdersOf(topic).get(scope)?.isReplaying()))
+  }
+
   // ── the life of a scope
 
   /**
