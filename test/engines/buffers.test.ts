@@ -1,67 +1,15 @@
 import { createClient } from 'redis'
 import t from 'tap'
-import { localEngine } from '../../src/engines/local-engine.ts'
-import { natsEngine } from '../../src/engines/nats-engine.ts'
 import { redisEngine } from '../../src/engines/redis-engine.ts'
-import type { Engine, EngineLog } from '../../src/index.ts'
+import type { EngineLog } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
-import { createFolder, startNats, startRedis } from '../helpers/brokers.ts'
+import { startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
-import { openNats, startEngine } from '../helpers/engines.ts'
+import { startEngine } from '../helpers/engines.ts'
 import { exhaustBufferPool, KIB, MIB, retainedBy } from '../helpers/memory.ts'
-import { REDIS_CLIENTS } from '../helpers/redis-clients.ts'
-import type { Teardown } from '../helpers/server.ts'
-import { skipWithoutSqlite } from '../helpers/sqlite.ts'
 import { turns } from '../helpers/until.ts'
-import { Database } from './local-nodes.ts'
+import { ENGINE_KINDS } from './kinds.ts'
 import { KEEP } from './logs.ts'
-
-interface Kind {
-  readonly name: string
-  readonly skip: string | false
-  readonly hasLog: boolean
-  /** Starts a broker, and returns a factory of engines for it. */
-  start (t: Teardown): Promise<() => Engine | Promise<Engine>>
-}
-
-const KINDS: readonly Kind[] = [
-  {
-    name: 'MemoryNetwork',
-    skip: false,
-    hasLog: true,
-    async start () {
-      const network = new MemoryNetwork({ log: true })
-      return () => network.createEngine()
-    }
-  },
-  {
-    name: 'localEngine',
-    skip: skipWithoutSqlite,
-    hasLog: true,
-    async start (t) {
-      const folder = createFolder(t)
-      return () => localEngine(folder, { Database })
-    }
-  },
-  {
-    name: 'natsEngine',
-    skip: skipWithout('nats-server'),
-    hasLog: false,
-    async start (t) {
-      const { port } = await startNats(t)
-      return async () => natsEngine(await openNats(t, port))
-    }
-  },
-  ...REDIS_CLIENTS.filter(({ name }) => name.endsWith('6')).map(({ name, create }): Kind => ({
-    name: `redisEngine with ${name}`,
-    skip: skipWithout('redis-server'),
-    hasLog: true,
-    async start (t) {
-      const { port } = await startRedis(t)
-      return () => redisEngine(create(port))
-    }
-  }))
-]
 
 const FILLS = [1, 2, 3, 4, 5, 6]
 const EXPECTED = FILLS.map((fill) => [fill])
@@ -69,7 +17,7 @@ const EXPECTED = FILLS.map((fill) => [fill])
 /** Returns the distinct byte values of a payload. */
 const valuesOf = ({ payload }: { payload: Uint8Array }): number[] => [...new Set(payload)]
 
-for (const { name, skip, hasLog, start } of KINDS) {
+for (const { name, skip, hasLog, start } of ENGINE_KINDS) {
   void t.test(name, { skip }, async (t) => {
     const createEngine = await start(t)
     const subscriber = await startEngine(t, await createEngine())

@@ -4,9 +4,8 @@ import { join as pathOf } from 'node:path'
 import t, { type Test } from 'tap'
 import { createFolder } from '../helpers/brokers.ts'
 import { hear, join, room } from '../helpers/kept-rooms.ts'
-import { skipWithoutSqlite } from '../helpers/sqlite.ts'
 import { until } from '../helpers/until.ts'
-import { hasLogged, startNode } from './local-nodes.ts'
+import { hasLogged, skipWithoutLocalLog, startNode } from './local-nodes.ts'
 
 // The disk is a small tmpfs. This file runs itself again in a mount namespace of its own, so that
 // it needs no privileges and no other process sees the mount.
@@ -82,7 +81,7 @@ if (DISK !== undefined) {
   testFullDisk(DISK)
 } else {
   const canMount = runOnSmallDisk(t, 'true').status === 0
-  const skip = skipWithoutSqlite || (!canMount && 'this system has no unprivileged `unshare`')
+  const skip = skipWithoutLocalLog || (!canMount && 'this system has no unprivileged `unshare`')
   void t.test('history on a full disk', { skip }, async (t) => {
     const { status, stdout, stderr } =
       runOnSmallDisk(t, process.execPath, ...process.execArgv, __filename)

@@ -5,10 +5,10 @@ import { join as pathOf } from 'node:path'
 import t from 'tap'
 import { createFolder } from '../helpers/brokers.ts'
 import { cut, hear, join, room } from '../helpers/kept-rooms.ts'
-import { skipWithoutSqlite as skip } from '../helpers/sqlite.ts'
 import { until } from '../helpers/until.ts'
 import {
-  Database, hasLogged, rewritingDatabase, snapshotDatabase, startLog, startNode
+  Database, hasLogged, rewritingDatabase, skipWithoutLocalLog as skip, snapshotDatabase, startLog,
+  startNode
 } from './local-nodes.ts'
 import { KEEP } from './logs.ts'
 
@@ -68,7 +68,7 @@ for (const name of ['log.db-wal', 'log.db-shm']) {
   })
 }
 
-void t.test('restoring a backup resets positions, but keeps later messages', { skip }, async (t) => {
+void t.test('a restored backup resets positions but keeps later messages', { skip }, async (t) => {
   const folder = createFolder(t)
   const node = await startNode(t, folder)
   const client = await join(t, node, '/rooms/a')

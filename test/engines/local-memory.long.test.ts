@@ -9,10 +9,13 @@ import { createFolder } from '../helpers/brokers.ts'
 import { startEngine } from '../helpers/engines.ts'
 import { exhaustBufferPool, KIB, MIB, retainedBy } from '../helpers/memory.ts'
 import { until } from '../helpers/until.ts'
+import { skipWithoutLocal as skip } from './local-nodes.ts'
 
 // The peer is a raw socket that subscribes and then stops reading.
 for (const payloadBytes of [KIB, 5 * KIB, MIB]) {
-  void t.test(`a stalled peer holds 32 MiB of ${payloadBytes}-byte publications`, async (t) => {
+  void t.test(`a stalled peer holds 32 MiB of ${payloadBytes}-byte publications`, {
+    skip
+  }, async (t) => {
     const folder = createFolder(t)
     const { engine } = await startEngine(t, localEngine(folder))
     const peer = connect(join(folder, readdirSync(folder)[0] as string))

@@ -1,9 +1,10 @@
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { createFolder } from '../helpers/brokers.ts'
-import { skipWithoutSqlite as skip } from '../helpers/sqlite.ts'
 import { turns } from '../helpers/until.ts'
-import { Database, readDatabaseFiles, startLog } from './local-nodes.ts'
+import {
+  Database, readDatabaseFiles, skipWithoutLocalLog as skip, startLog
+} from './local-nodes.ts'
 import { KEEP, markedMessages } from './logs.ts'
 
 const MINUTE = 60_000

@@ -7,18 +7,19 @@ import { localEngine } from '../../src/engines/local-engine.ts'
 import { createFolder } from '../helpers/brokers.ts'
 import { forkEngines, runConformance, startEngine } from '../helpers/engines.ts'
 import { until } from '../helpers/until.ts'
+import { skipWithoutLocal as skip } from './local-nodes.ts'
 
 // Each test has its own folder, and mostly waits.
 t.jobs = 4
 
-void t.test('localEngine conforms', async (t) => {
+void t.test('localEngine conforms', { skip }, async (t) => {
   const folder = createFolder(t)
   runConformance(t, {
     createEngine: () => localEngine(folder), engineProcess: forkEngines(t, 'local', folder)
   })
 })
 
-void t.test('a process that stops causes no loss and no gap', async (t) => {
+void t.test('a process that stops causes no loss and no gap', { skip }, async (t) => {
   const folder = createFolder(t)
   const subscriber = await startEngine(t, localEngine(folder))
   const publisher = await startEngine(t, localEngine(folder))
@@ -32,7 +33,7 @@ void t.test('a process that stops causes no loss and no gap', async (t) => {
   t.strictSame(subscriber.turns, ['up'])
 })
 
-void t.test('a deleted socket is created again', async (t) => {
+void t.test('a deleted socket is created again', { skip }, async (t) => {
   const folder = createFolder(t)
   const early = await startEngine(t, localEngine(folder))
   for (const name of readdirSync(folder)) rmSync(pathOf(folder, name))
@@ -46,7 +47,7 @@ void t.test('a deleted socket is created again', async (t) => {
   t.equal(readdirSync(folder).length, 2)
 })
 
-void t.test('a socket of another protocol does not stop the engine', async (t) => {
+void t.test('a socket of another protocol does not stop the engine', { skip }, async (t) => {
   const folder = createFolder(t)
   const server = createServer((socket) => socket.on('error', () => {}).end('HTTP/1.1 400\r\n\r\n'))
   t.teardown(() => server.close())

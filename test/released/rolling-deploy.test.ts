@@ -7,13 +7,14 @@ import t, { type Test } from 'tap'
 import type * as Local from '../../src/engines/local-engine.ts'
 import type * as Redis from '../../src/engines/redis-engine.ts'
 import type * as Websock from '../../src/index.ts'
+import { skipWithoutLocalLog } from '../engines/local-nodes.ts'
 import { snapshotRedis } from '../engines/logs.ts'
 import { createFolder, startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { connect } from '../helpers/client.ts'
 import { hear, type Joined } from '../helpers/kept-rooms.ts'
 import { connectAdmin } from '../helpers/redis-clients.ts'
-import { DATABASES, skipWithoutSqlite } from '../helpers/sqlite.ts'
+import { DATABASES } from '../helpers/sqlite.ts'
 import { until } from '../helpers/until.ts'
 
 // Nodes of 0.4.0 and of today's source share one Redis or one SQLite file.
@@ -102,7 +103,7 @@ async function startSqlite (t: Test) {
 
 for (const { name, skip, start } of [
   { name: 'Redis', skip: skipWithout('redis-server'), start: startRedisWithAcl },
-  { name: 'SQLite', skip: skipWithoutSqlite, start: startSqlite }
+  { name: 'SQLite', skip: skipWithoutLocalLog, start: startSqlite }
 ]) {
   for (const [direction, from, to] of [['upgrade', OLD, NEW], ['rollback', NEW, OLD]] as const) {
     void t.test(`${name}, ${direction}: positions and messages carry over`, { skip }, async (t) => {
