@@ -114,7 +114,10 @@ export const METRICS: readonly Metric[] = [
   engineMetric('engine_gaps_total', 'How often subscribers were notified of a gap',
     ({ gaps }) => gaps),
   engineMetric('engine_publications_lost_total', 'Publications that did not reach the broker',
-    ({ lostPublications }) => lostPublications)
+    ({ lostPublications }) => lostPublications),
+  metric('engine_backlog', 'Messages of committed transactions that are not in the history yet',
+    ['engine'],
+    ({ engine }) => engine?.backlog === undefined ? [] : [[engine.backlog, engine.name]], 'max')
 ]
 
 function metric (
