@@ -188,7 +188,7 @@ void t.test('a revocation published during the permission check ends the join', 
   t.strictSame(countHeld(websock), [0, 0, 0])
 })
 
-void t.test('a join that is revoked while its callback runs gets a 403, not its result', async (t) => {
+void t.test('a join revoked while its callback runs gets a 403, not its result', async (t) => {
   const { peer, websock, logs } = await startRooms(t, {
     check (id, ws) {
       ws.unsubscribe(id)

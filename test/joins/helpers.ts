@@ -50,7 +50,9 @@ export function countHeld (websock: Websock): number[] {
 }
 
 export const REVOKED = {
-  statusCode: 403, code: 'FST_WEBSOCK_UNSUBSCRIBED', message: 'The server has ended this subscription'
+  statusCode: 403,
+  code: 'FST_WEBSOCK_UNSUBSCRIBED',
+  message: 'The server has ended this subscription'
 }
 
 const append = ({ text, ref }: any, ws: any): Promise<string> =>

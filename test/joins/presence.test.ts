@@ -40,7 +40,9 @@ async function startRooms (t: Teardown) {
   /** Connects a user, and returns a function that mounts a component for a room. */
   return (user: string) => {
     const client = connect<{
-      send: { event: 'open', room: string }, receive: { members: string[] }, joins: { open: string[] }
+      send: { event: 'open', room: string }
+      receive: { members: string[] }
+      joins: { open: string[] }
     }>(server.url(`/${user}`), { WebSocket })
     t.teardown(() => client.close())
     return (room: string) => {

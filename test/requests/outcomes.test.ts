@@ -1,4 +1,5 @@
 import t from 'tap'
+import type { Teardown } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 import {
   errorReply, fail, HIDDEN, MODES, start, statusError, type Callback
@@ -29,8 +30,9 @@ const SERVER_FAULTS: Record<string, [callback: Callback, loggedCode: string | un
 }
 
 for (const [mode, wrap] of Object.entries(MODES)) {
-  const startShop = (t: Parameters<typeof start>[0], buy: Callback, guard?: Callback) =>
-    start(t, { requests: { buy: wrap(buy) }, handler: { init, ...guard && { guard: wrap(guard) } } })
+  const startShop = (t: Teardown, buy: Callback, guard?: Callback) => start(t, {
+    requests: { buy: wrap(buy) }, handler: { init, ...guard && { guard: wrap(guard) } }
+  })
 
   void t.test(`${mode}: ws.reply sends the result and replaces the state`, async (t) => {
     const { peer } = await startShop(t, (_message, _state, ws) => ws.reply([12], 'new'))
@@ -75,7 +77,7 @@ for (const [mode, wrap] of Object.entries(MODES)) {
     })
   }
 
-  void t.test(`${mode}: ws.reply with an error fails the request but keeps the state`, async (t) => {
+  void t.test(`${mode}: ws.reply(error, state) fails the request and sets the state`, async (t) => {
     const { peer } = await startShop(t, (_message, _state, ws) => ws.reply(statusError(402), 'new'))
     t.strictSame(await peer.ask(BUY), errorReply('7', 402))
     t.equal(await peer.state(), 'new')
@@ -166,7 +168,9 @@ void t.test('a failed request is logged at debug level with its kind and status'
 })
 
 void t.test('ws.reply for a non-request closes with 1011 and names the remedy', async (t) => {
-  const { peer, logs } = await start(t, { others: { typing: (_message, _state, ws) => ws.reply() } })
+  const { peer, logs } = await start(t, {
+    others: { typing: (_message, _state, ws) => ws.reply() }
+  })
   peer.send({ event: 'typing' })
   t.equal((await peer.client.closed).code, 1011)
   t.match(logs[0]?.err?.message, /add it to `schema.websocket.replies`/)

@@ -202,7 +202,10 @@ void t.test('a rollback after a disconnect does not bring a presence entry back'
         throw statusError(403)
       }
     },
-    handler: { init: (_args, ws) => gainAccess(ws, 'old'), terminate: () => { isTerminated = true } }
+    handler: {
+      init: (_args, ws) => gainAccess(ws, 'old'),
+      terminate: () => { isTerminated = true }
+    }
   })
   peer.send({ event: 'rename', ref: 1 })
   await until(() => accessOf(websock)[2] === 'new')
@@ -213,7 +216,7 @@ void t.test('a rollback after a disconnect does not bring a presence entry back'
   t.strictSame(accessOf(websock), NO_ACCESS)
 })
 
-void t.test('a request whose ws.ask is ended by a shutdown sends nothing of its topic', async (t) => {
+void t.test('a shutdown during ws.ask rolls the request back', async (t) => {
   const { peer, websock } = await start(t, {
     requests: {
       async enter (_message, _state, ws) {

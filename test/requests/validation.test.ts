@@ -175,7 +175,7 @@ const on = { event: { buy () {} } }
 const STARTUP_MISTAKES: Record<string, [schemas: object, handler: object, message: RegExp]> = {
   'a kind without a callback': [{ replies: { sell: {} } }, { on }, /add `on.event.sell`/],
   'no `on`': [{ replies: { buy: {} } }, { handleIn () {} }, /an `on` with exactly one field/],
-  'two fields in `on`': [{ replies: { buy: {} } }, { on: { ...on, type: {} } }, /exactly one field/],
+  'two fields in `on`': [{ replies: { buy: {} } }, { on: { ...on, type: {} } }, /one field/],
   'a kind in both tables': [{ replies: { buy: {} }, joins: { buy: {} } }, { on }, /is in both/],
   'joins without `send`': [{ joins: { buy: {} } }, { on }, /add a `send` schema/],
   'a reply schema that is missing': [

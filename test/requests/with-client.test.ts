@@ -26,7 +26,9 @@ void t.test('an error reply is final, even with retry', async (t) => {
 void t.test("ws.stop('restart') makes the client retry with the same ref", async (t) => {
   const refs: string[] = []
   const { request } = await startWithClient(t, {
-    requests: { buy: ({ ref }, _state, ws) => refs.push(ref) === 1 ? ws.stop('restart') : ws.reply(1) }
+    requests: {
+      buy: ({ ref }, _state, ws) => refs.push(ref) === 1 ? ws.stop('restart') : ws.reply(1)
+    }
   })
   t.equal(await request('buy'), 1)
   t.strictSame(refs, [refs[0], refs[0]])

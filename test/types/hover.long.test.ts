@@ -54,7 +54,7 @@ const service = createService([SAMPLE_PATH, ...entries])
 const program = service.getProgram() as ts.Program
 const checker = program.getTypeChecker()
 
-void t.test('every export of every entry, and each of its members, has documentation', async (t) => {
+void t.test('every public export and member has documentation', async (t) => {
   const symbols = findPublicSymbols()
   t.ok(symbols.size > 500, `${symbols.size} names are checked`)
   t.strictSame([...symbols].filter((symbol) => !isDocumented(symbol)).map(locate).sort(), [])
@@ -67,7 +67,7 @@ const MAIN_NAMES = [
   '  init', '  mapError', '  handleIn', '  handleInfo', '  on', ', defineWebsocketRoute'
 ]
 
-void t.test('hovering over the main names in a route shows a description and an example', async (t) => {
+void t.test('hovering over the main names shows a description and an example', async (t) => {
   for (const name of MAIN_NAMES) {
     const uses = [...SAMPLE.matchAll(new RegExp(`${name}(?=[(:])`, 'g'))]
     t.ok(uses.length > 0, `the sample uses ${name}`)
@@ -186,7 +186,7 @@ function isDocumented (symbol: ts.Symbol): boolean {
 function locate (symbol: ts.Symbol): string {
   const node = symbol.declarations?.[0] as ts.Node
   const owner = ts.findAncestor(node.parent, (each) =>
-    ts.isInterfaceDeclaration(each) || ts.isClassDeclaration(each) || ts.isTypeAliasDeclaration(each))
+    ts.isInterfaceDeclaration(each) || ts.isClassLike(each) || ts.isTypeAliasDeclaration(each))
   const prefix = owner === undefined ? '' : `${(owner as ts.InterfaceDeclaration).name.text}.`
   return `${relative(dist, node.getSourceFile().fileName)}: ${prefix}${symbol.name}`
 }

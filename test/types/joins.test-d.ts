@@ -60,7 +60,8 @@ export const route = withTypeProvider<TypeBoxTypeProvider>().defineWebsocketRout
 })
 
 // Route generics replace the schemas' types.
-Fastify().get<{ Receive: { event: 'open' }, Send: { text: string }, Joins: { open: boolean } }>('/', {
+interface Generics { Receive: { event: 'open' }, Send: { text: string }, Joins: { open: boolean } }
+Fastify().get<Generics>('/', {
   schema: { websocket: { receive: typed(), send: typed(), joins: { open: typed() } } },
   websocketHandler: { on: { event: { open: ({ since }, _state, ws) => ws.reply(since === '') } } }
 })

@@ -91,7 +91,9 @@ export class DeferredSends {
 
   /** Forgets the broadcasts of a topic that the client must not receive after all. */
   discard (topic: string): void {
-    for (const deferred of this.#deferred) if (deferred.topic === topic) this.bytes -= deferred.bytes
+    for (const deferred of this.#deferred) {
+      if (deferred.topic === topic) this.bytes -= deferred.bytes
+    }
     this.#deferred = this.#deferred.filter((deferred) => deferred.topic !== topic)
     this.#rejected?.delete(topic)
   }

@@ -22,7 +22,6 @@ type WithLowercaseKeys<H> = IncomingHttpHeaders
     ? unknown
     : { [K in keyof H as K extends string ? Lowercase<K> : never]: H[K] })
 
-
 export type ParamsOf<TP extends FastifyTypeProvider, S, RG> = RG extends { Params: infer P }
   ? P
   : S extends { params: infer P }

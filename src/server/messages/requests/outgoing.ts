@@ -23,7 +23,9 @@ export function buildOutgoing (
   encodePlain: Encode, options: EncodeOptions, hasJoins: boolean
 ): Outgoing {
   const { encode, encodeWith } = withoutFields(encodePlain, options, reservedFieldsOf(hasJoins))
-  if (!hasJoins || encodeWith === undefined) return { encode, encodeWith, encodeForTopic: undefined }
+  if (!hasJoins || encodeWith === undefined) {
+    return { encode, encodeWith, encodeForTopic: undefined }
+  }
   return {
     encode,
     encodeWith,
