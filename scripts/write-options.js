@@ -1,73 +1,80 @@
 'use strict'
 
-// Writes the lists of options in the documents from the comments of the options' interfaces.
+// Generates the option lists of the manual from the docblocks of the options' interfaces.
 //
-// A list stands between `<!-- options: FILE INTERFACE … -->` and `<!-- end -->`, and has the
-// options of these interfaces. `names:` has only the type, the default, and the first words of
-// each.
+// A list is written between `<!-- KIND: FILE INTERFACE … -->` and `<!-- end -->`. The kind
+// `options` is a section for each option, and `defaults` is a table of names and defaults.
 const { readFileSync, writeFileSync } = require('node:fs')
 const { join } = require('node:path')
 const ts = require('typescript')
 
-const root = join(__dirname, '..')
+const ROOT = join(__dirname, '..')
 const PAGES = ['docs/reference/cheatsheet.md', 'docs/reference/options.md']
-const LIST = /(<!-- (options|names): (\S+) (.+) -->\n)[^]*?(<!-- end -->)/g
+const LIST = /(<!-- (options|defaults): (\S+) (.+) -->\n)[^]*?(<!-- end -->)/g
+/** A reference to the manual in a docblock, such as `docs/guides/codecs.md#raw-frames`. */
+const PAGE_REFERENCE = /docs\/([\w/-]+\.md)(#[\w-]+)?/g
 
 if (require.main === module) {
-  for (const page of PAGES) writeFileSync(join(root, page), fillIn(page))
+  for (const page of PAGES) writeFileSync(join(ROOT, page), fillIn(page))
 }
 
-/** The text of a page, with its lists written anew. */
+/** Returns the text of a page with its lists regenerated. */
 function fillIn (page) {
-  const text = readFileSync(join(root, page), 'utf8')
-  return text.replace(LIST, (_, begin, kind, file, names, end) => {
-    const options = names.split(' ').flatMap((name) => readOptions(file, name))
-    const lines = options.map(kind === 'names' ? gist : full)
-    return `${begin}\n${lines.join('\n')}\n\n${end}`
+  const text = readFileSync(join(ROOT, page), 'utf8')
+  return text.replace(LIST, (_, begin, kind, file, interfaces, end) => {
+    const options = interfaces.split(' ').flatMap((name) => readOptions(file, name))
+    const list = kind === 'options' ? options.map(formatSection).join('\n\n') : formatTable(options)
+    return `${begin}\n${list}\n\n${end}`
   })
 }
 
-function full ({ name, byDefault, effect }) {
-  return `- **${name}** (${byDefault}): ${effect}`
+function formatSection ({ name, type, byDefault, effect }) {
+  const sentences = linkPages(effect).replace(/\. (?=[A-Z`])/g, '.\n')
+  return `### \`${name}\`\n\nType: \`${type}\`. Default: ${byDefault}.\n\n${sentences}`
 }
 
-function gist ({ name, type, byDefault, effect }) {
-  const [words] = effect.replace(/^(The )?./, (begin) => begin.at(-1).toLowerCase())
-    .split(/[.:,](?: |$)/)
-  return `- ${name} (${type}${byDefault}): ${words}`
+function formatTable (options) {
+  const rows = options.map(({ name, byDefault }) => {
+    const anchor = name.toLowerCase().replace('.', '')
+    return `| [\`${name}\`](options.md#${anchor}) | ${byDefault} |`
+  })
+  return ['| Option | Default |', '| --- | --- |', ...rows].join('\n')
+}
+
+/** Turns references to the manual into links that show the page's title. */
+function linkPages (text) {
+  return text.replace(PAGE_REFERENCE, (_, page, anchor = '') => {
+    const [, title] = /^# (.+)/.exec(readFileSync(join(ROOT, 'docs', page), 'utf8'))
+    return `[${title}](../${page}${anchor})`
+  })
 }
 
 /**
- * The options of an interface. An option with an interface of its own is followed by the options of
- * that: `drain`, `drain.timeoutMs`.
+ * Returns the options of an interface. An option whose type is another interface is followed by
+ * that interface's options: `drain`, `drain.timeoutMs`.
  */
 function readOptions (file, interfaceName, prefix = '') {
-  const text = readFileSync(join(root, file), 'utf8')
+  const text = readFileSync(join(ROOT, file), 'utf8')
   const source = ts.createSourceFile(file, text, ts.ScriptTarget.ES2022)
   const interfaces = source.statements.filter(ts.isInterfaceDeclaration)
   const { members } = interfaces.find(({ name }) => name.text === interfaceName)
   const optional = members.filter(({ questionToken }) => questionToken !== undefined)
   return optional.flatMap((member) => {
     const name = prefix + member.name.text
-    const own = interfaces.find((other) => member.type.getText(source).includes(other.name.text))
+    const type = member.type.getText(source)
+    const nested = interfaces.find((other) => type.includes(other.name.text))
     return [
-      describe(name, member.type.getText(source), member.jsDoc?.[0]),
-      ...own === undefined ? [] : readOptions(file, own.name.text, `${name}.`)
+      describe(name, type, member.jsDoc?.[0]),
+      ...nested === undefined ? [] : readOptions(file, nested.name.text, `${name}.`)
     ]
   })
 }
 
-function describe (name, type, comment) {
-  const textOf = (part) => ts.getTextOfJSDocComment(part)?.replace(/\s+/g, ' ').trim()
-  const [, effect, byDefault] = /^(.*) Default (.*)\.$/.exec(textOf(comment?.comment)) ?? []
-  if (byDefault === undefined) throw new Error(`${name}: the comment must end with "Default …."`)
-  return {
-    name: `\`${name}\``,
-    // The default shows these two.
-    type: /^(number|boolean)$/.test(type) ? '' : `${type.replaceAll('readonly ', '')}, `,
-    byDefault,
-    effect: effect.replace(/docs\/([\w/-]+\.md(#[\w-]+)?)/g, '[$1](../$1)')
-  }
+function describe (name, type, docblock) {
+  const text = ts.getTextOfJSDocComment(docblock?.comment)?.replace(/\s+/g, ' ').trim()
+  const [, effect, byDefault] = /^(.*) Default (.*)\.$/.exec(text) ?? []
+  if (byDefault === undefined) throw new Error(`${name}: the docblock must end with "Default …."`)
+  return { name, type: type.replaceAll('readonly ', ''), byDefault, effect }
 }
 
 module.exports = { PAGES, fillIn, readOptions }

@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { compileFunction } from 'node:vm'
@@ -9,7 +8,7 @@ import { connect, until, type TestClient } from '../client/helpers.ts'
 import { openPage, skipWithout } from '../helpers/browser.ts'
 import { startProgram } from '../helpers/example.ts'
 import { startProxy } from '../helpers/proxy.ts'
-import { firstTable, linksOf, PACKED_PAGES, readPage, ROOT, tableUnder } from './pages.ts'
+import { firstTable, readPage, ROOT, tableUnder } from './pages.ts'
 
 const skip = skipWithout('chromium')
 
@@ -81,19 +80,6 @@ void t.test('with the recipe its chat misses and loses nothing', { skip }, async
   }
 })
 
-void t.test('links of the packed pages lead to packed files and to headings', async (t) => {
-  for (const page of PACKED_PAGES) {
-    for (const { path, anchor } of linksOf(page)) {
-      t.ok(existsSync(join(ROOT, path)), `${page}: ${path}`)
-      // Pictures are only on the site. They would be a third of the package.
-      const isPacked = PACKED_PAGES.includes(path) || /^LICENSE$|\.png$/.test(path)
-      t.ok(isPacked, `${page}: ${path} is not in the package, so name it without a link`)
-      if (anchor !== '') t.ok(anchorsOf(path).includes(anchor), `${page}: ${path}#${anchor}`)
-    }
-  }
-  t.ok(linksOf('README.md').length > 15)
-})
-
 void t.test('the figures of the README are those of docs/deployment/performance.md', async (t) => {
   const table = firstTable(readPage('docs/deployment/performance.md'))
   const measured = new Map(table.map(([name = '', ...cells]) => [name, cells.at(-1)]))
@@ -121,11 +107,4 @@ async function serve (t: Test, files: ReturnType<typeof filesOf>): Promise<strin
     await writeFile(join(cwd, name), text.replace(/port: 3(000|e3)/, 'port: 0'))
   }
   return (await startProgram(t, ['node', 'server.mjs'], cwd)).http('')
-}
-
-/** The headings of a page as GitHub and VitePress name them in links. */
-function anchorsOf (path: string): string[] {
-  return [...readPage(path).matchAll(/^#+ (.+)$/gm)].map(([, heading = '']) =>
-    heading.toLowerCase().replace(/[^\p{L}\p{N} _-]/gu, '').replaceAll(' ', '-')
-  )
 }

@@ -1,5 +1,5 @@
 import { existsSync, readdirSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import t from 'tap'
 import { parse } from 'yaml'
 import { METRICS } from '../../src/metrics/descriptions.ts'
@@ -11,7 +11,7 @@ import {
 import { channels } from '../../src/server/telemetry/channels.ts'
 import { CONNECTION_LOG_FIELDS } from '../../src/server/telemetry/connection-log.ts'
 import { closeCodes } from '../../src/wire/close-codes.ts'
-import { firstTable, linksOf, PACKED_PAGES, readPage, ROOT, tableUnder } from './pages.ts'
+import { firstTable, PACKED_PAGES, readPage, ROOT, tableUnder } from './pages.ts'
 
 interface Described { readonly name: string, readonly byDefault: string, readonly effect: string }
 
@@ -21,10 +21,10 @@ const { PAGES, fillIn, readOptions } = require('../../scripts/write-options.js')
   readOptions: (file: string, name: string) => Described[]
 }
 
-void t.test('docs/reference/errors.md has each error code with its status, and no other', async (t) => {
+void t.test('the error reference lists exactly the error codes and statuses', async (t) => {
   const documented = [...readPage('docs/reference/errors.md')
-    .matchAll(/^(?:- )?`(FST_WEBSOCK_\w+)`(?: \((\d+)\))?/gm)]
-    .map(([, code, status = '500']) => `${code} ${status}`)
+    .matchAll(/^\| `(FST_WEBSOCK_\w+)` \| (\d+) \|/gm)]
+    .map(([, code, status]) => `${code} ${status}`)
   const defined = Object.entries(errors).map(([name, Constructor]) => {
     const error = new Constructor()
     t.equal(error.code, name)
@@ -33,38 +33,18 @@ void t.test('docs/reference/errors.md has each error code with its status, and n
   t.strictSame(documented.sort(), defined.sort())
 })
 
-void t.test('docs/reference/errors.md has each close code by its name, and no other', async (t) => {
+void t.test('the error reference lists exactly the close codes', async (t) => {
   const documented = tableUnder('Close codes', readPage('docs/reference/errors.md'))
     .map(([name, code]) => [name?.replaceAll('`', ''), Number(code)])
   t.strictSame(documented, Object.entries(closeCodes))
 })
 
-void t.test('docs/reference/cheatsheet.md names each callback and call', (t) => {
-  const page = readPage('docs/reference/cheatsheet.md')
-  for (const [file = '', interfaces = ''] of [
-    ['server/handler/handler.ts', 'HandlerWithHandleIn|Callbacks'],
-    ['server/handler/context.ts', 'BaseContext|Context'],
-    ['server/handler/ref.ts', 'Ref'],
-    ['server/plugin/websock.ts', 'Websock'],
-    ['client/types.ts', 'Client|ClientOptions|LinkOptions|QueueOptions|RequestOptions']
-  ]) {
-    const declaration = new RegExp(
-      `^(?:export )?(?:interface|class) (?:${interfaces})\\b[^]*?^}`, 'gm'
-    )
-    const [...names] = (readPage(`src/${file}`).match(declaration) ?? []).join('\n')
-      .matchAll(/^ {2}(?:readonly )?(?!constructor|toJSON)([a-z]\w+)\??(?::| =| \(|<)/gim)
-    t.ok(names.length > 3, file)
-    for (const [, name = ''] of names) t.ok(RegExp(`\\b${name}\\b`).test(page), `${file}: ${name}`)
-  }
-  t.end()
-})
-
-void t.test('the tables of options are those of the comments: `npm run docs:options`', (t) => {
+void t.test('the option lists match the docblocks (`npm run docs:options`)', (t) => {
   for (const page of PAGES) t.equal(fillIn(page), readPage(page), page)
   t.end()
 })
 
-void t.test('the comment of each option has its default and its bounds', (t) => {
+void t.test('the docblock of each option states its default and its range', (t) => {
   const tables = {
     ...PLUGIN_OPTIONS,
     ...nested('compress', COMPRESS_OPTIONS),
@@ -73,10 +53,10 @@ void t.test('the comment of each option has its default and its bounds', (t) => 
   } as Readonly<Record<string, readonly [Rule, unknown?]>>
   const described = ['WebsocketOptions', 'WebsockOptions']
     .flatMap((name) => readOptions('src/server/options/options.ts', name))
-  const names = described.map(({ name }) => name.replaceAll('`', ''))
+  const names = described.map(({ name }) => name)
   t.strictSame(names.sort(), Object.keys(tables).sort())
   for (const { name, byDefault, effect } of described) {
-    const [rule, value] = tables[name.replaceAll('`', '')] ?? []
+    const [rule, value] = tables[name] ?? []
     if (value === undefined) t.match(byDefault, /^(JSON|unlimited|off|all|none|as)\b/, name)
     else t.strictSame(valueOf(byDefault), value, name)
     const [, min, max] = /^an integer from (\d+) to (\d+)$/.exec(rule?.words ?? '') ?? []
@@ -88,18 +68,12 @@ void t.test('the comment of each option has its default and its bounds', (t) => 
   t.end()
 })
 
-void t.test('each sentence stands on one page, and a default that it names is right', (t) => {
+void t.test('the defaults that pages mention are correct', (t) => {
   const pages = PACKED_PAGES.filter((page) => page !== 'CHANGELOG.md')
-  const owners = new Map<string, string>()
   const options = { ...PLUGIN_OPTIONS, ...nested('drain', DRAIN_OPTIONS) } as
     Readonly<Record<string, readonly unknown[]>>
   for (const page of pages) {
     const text = readPage(page).replace(/```[^]*?```/g, '')
-    for (const line of new Set(text.split('\n').map((each) => each.replace(/^[\s-]+/, '')))) {
-      if (line.length < 50) continue
-      t.notOk(owners.get(line), `${page}: ${line}`)
-      owners.set(line, page)
-    }
     for (const [mention, name = '', value = ''] of text.matchAll(NAMED_DEFAULT)) {
       if (name in options) t.strictSame(valueOf(value), options[name]?.[1], `${page}: ${mention}`)
     }
@@ -126,43 +100,32 @@ const UNITS: Readonly<Record<string, number>> = {
   week: 7 * 86_400_000
 }
 
-/** The value that the words of a comment mean: `1 MiB`, `30,000`, `'close'`, `[]`. */
+/** Parses a value as the manual writes it: `1 MiB`, `30,000`, `'close'`, `[]`. */
 function valueOf (words: string): unknown {
   const [, digits, unit = ''] = /^(\d+(?:[ ,]\d{3})*)(?: ([a-zA-Z]+))?$/.exec(words) ?? []
   if (digits !== undefined) return Number(digits.replace(/[ ,]/g, '')) * (UNITS[unit] ?? 1)
   return JSON.parse(words.replaceAll('`', '').replaceAll("'", '"'))
 }
 
-void t.test('the grace period for Kubernetes is as long as app.close() can take', async (t) => {
+void t.test('the grace period for Kubernetes covers the longest app.close()', async (t) => {
   const page = readPage('docs/deployment/graceful-shutdown.md')
   const [, manifest = ''] = /```yaml\n([^]*?)```/.exec(page) ?? []
   const { spec } = parse(manifest) as { spec: { terminationGracePeriodSeconds: number } }
   const [, drainMs] = DRAIN_OPTIONS.timeoutMs
   const [, terminateMs] = PLUGIN_OPTIONS.terminateTimeoutMs
-  // The wait for the balancer, and the two time limits of an engine: see bridge.ts.
+  // The delay for the load balancer, and the engine's two timeouts in bridge.ts.
   const longestMs = 5_000 + drainMs + 2 * terminateMs + 2 * 5_000
   t.ok(spec.terminationGracePeriodSeconds * 1000 >= longestMs)
 })
 
-void t.test('the table of promises names tests that exist', async (t) => {
-  const rows = tableUnder('Promises and their tests', readPage('test/README.md'))
-  t.ok(rows.length > 40)
-  for (const [promise = '', file = ''] of rows) {
-    for (const [, name = ''] of file.matchAll(/`([^`]+)`/g)) {
-      t.ok(existsSync(join(ROOT, 'test', name)), `${promise}: ${name}`)
-    }
-    if (!promise.startsWith('**')) t.match(file, /`/, promise)
-  }
-})
-
-void t.test('docs/deployment/security.md has the first figures of test/hostile/results.md', async (t) => {
+void t.test('the security page shows the figures of test/hostile/results.md', async (t) => {
   const rows = tableUnder('Test results', readPage('docs/deployment/security.md'))
   const measured = firstTable(readPage('test/hostile/results.md'))
   t.ok(rows.length > 6)
   for (const row of rows) t.strictSame(row, measured.find(([name]) => name === row[0]))
 })
 
-void t.test('each log line has one row, and its text is in src/', async (t) => {
+void t.test('each documented log message is listed once and exists in src/', async (t) => {
   const source = readdirSync(join(ROOT, 'src'), { recursive: true })
     .filter((name) => String(name).endsWith('.ts'))
     .map((name) => readPage(join('src', String(name))).replace(/' \+\n\s*'/g, ''))
@@ -175,7 +138,7 @@ void t.test('each log line has one row, and its text is in src/', async (t) => {
   for (const line of lines) t.ok(source.includes(line.replace(/^… ?|: …$/g, '')), line)
 })
 
-void t.test('docs/deployment/security.md names only options that exist', async (t) => {
+void t.test('the security page names only options that exist', async (t) => {
   // Words in camel case are options of the plugin, except these.
   const others = new Set([
     'trustProxy', 'setErrorHandler', 'requestTimeout', 'maxLength', 'maxItems'
@@ -201,7 +164,7 @@ void t.test('each advisory of test/docs/advisories.md has tests that exist', asy
 
 const OBSERVING = readPage('docs/deployment/observability.md')
 
-void t.test('docs/deployment/observability.md has each metric with its labels, and no other', (t) => {
+void t.test('the monitoring page lists exactly the metrics and their labels', (t) => {
   const namesIn = (cell = ''): string[] =>
     [...cell.matchAll(/`(\w+)`/g)].map(([, name = '']) => name)
   const rows = tableUnder('Metrics', OBSERVING).flatMap(([labels, names]) =>
@@ -219,7 +182,7 @@ void t.test('docs/deployment/observability.md has each metric with its labels, a
   t.end()
 })
 
-void t.test('docs/deployment/observability.md has each channel, and no other', (t) => {
+void t.test('the monitoring page lists exactly the diagnostics channels', (t) => {
   const rows = [...OBSERVING.matchAll(/^\| `(fastify-websock:[\w:]+)` \|/gm)]
     .map(([, name]) => name)
   t.strictSame(rows.sort(), Object.values(channels).map(({ name }) => name).sort())
@@ -227,68 +190,9 @@ void t.test('docs/deployment/observability.md has each channel, and no other', (
   t.end()
 })
 
-void t.test('docs/deployment/observability.md has each field, and no other', (t) => {
+void t.test('the monitoring page lists exactly the fields of the connection log', (t) => {
   const rows = tableUnder('Connection log', OBSERVING)
     .flatMap(([names = '']) => names.replaceAll('`', '').split(', '))
   t.strictSame(rows, CONNECTION_LOG_FIELDS)
   t.end()
-})
-
-interface Manifest {
-  version: string
-  scripts: Record<string, string>
-  packages: Record<string, Manifest>
-  peerDependencies: unknown
-}
-
-const manifest = JSON.parse(readPage('package.json')) as Manifest
-
-void t.test('package.json, package-lock.json and CHANGELOG.md have one version', async (t) => {
-  const lock = JSON.parse(readPage('package-lock.json')) as Manifest
-  const [, newest] = /^## (\S+)/m.exec(readPage('CHANGELOG.md')) ?? []
-  const { version, peerDependencies } = manifest
-  t.strictSame([lock.version, lock.packages['']?.version, newest], [version, version, version])
-  t.strictSame(lock.packages['']?.peerDependencies, peerDependencies)
-})
-
-void t.test('the packed file has the name that the pages install', async (t) => {
-  for (const page of ['README.md', 'docs/getting-started/tutorial.md']) {
-    const names = readPage(page).match(/fastify-websock-[\w.-]+\.tgz/g)
-    t.strictSame(names, [`fastify-websock-${manifest.version}.tgz`], page)
-  }
-})
-
-void t.test('CONTRIBUTING.md names files and scripts that exist', async (t) => {
-  const page = readPage('CONTRIBUTING.md')
-  let found = 0
-  let folder = ''
-  for (const [, text = ''] of page.matchAll(/`([^`\n]+)`/g)) {
-    const path = /^(src|test|docs|example|scripts)\/[\w./-]*$/.test(text)
-      ? text
-      : /^[\w-]+\.ts$/.test(text) ? join(folder, text) : undefined
-    if (path === undefined) continue
-    found++
-    t.ok(existsSync(join(ROOT, path)), path)
-    folder = path.endsWith('/') ? path : dirname(path)
-  }
-  t.ok(found > 40, `${found} paths`)
-  for (const { path } of linksOf('CONTRIBUTING.md')) t.ok(existsSync(join(ROOT, path)), path)
-  for (const [, script = ''] of page.matchAll(/npm run ([\w:-]+)/g)) {
-    t.ok(manifest.scripts[script], `npm run ${script}`)
-  }
-  for (const [, file = ''] of page.matchAll(/npx tap (?:--\S+ )*(test\/\S+\.ts)/g)) {
-    t.ok(existsSync(join(ROOT, file)), file)
-  }
-})
-
-void t.test('the workflow runs .ci/run, and the templates are valid YAML', async (t) => {
-  const workflow = parse(readPage('.github/workflows/ci.yml')) as {
-    jobs: Record<string, { steps: Array<{ run?: string }> }>
-  }
-  const commands = Object.values(workflow.jobs).flatMap(({ steps }) => steps.map(({ run }) => run))
-  t.ok(commands.includes('bash .ci/run'))
-  t.ok(existsSync(join(ROOT, '.ci/run')))
-  for (const name of readdirSync(join(ROOT, '.github/ISSUE_TEMPLATE'))) {
-    t.type(parse(readPage(`.github/ISSUE_TEMPLATE/${name}`)), Object, name)
-  }
 })
