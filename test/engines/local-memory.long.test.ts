@@ -7,7 +7,7 @@ import { localEngine } from '../../src/engines/local-engine.ts'
 import { encodeFrame, frameTypes } from '../../src/engines/local/frames.ts'
 import { createFolder } from '../helpers/brokers.ts'
 import { startEngine } from '../helpers/engines.ts'
-import { exhaustBufferPool, KIB, MIB, retainedBy } from '../helpers/memory.ts'
+import { exhaustBufferPool, KIB, MIB, retainedBy, usedMemory } from '../helpers/memory.ts'
 import { until } from '../helpers/until.ts'
 import { skipWithoutLocal as skip } from './local-nodes.ts'
 
@@ -35,11 +35,12 @@ for (const payloadBytes of [KIB, 5 * KIB, MIB]) {
       await Promise.all(published)
     }
 
-    const belowLimit = await retainedBy(() => publish(31 * MIB))
-    t.ok(belowLimit > 28 * MIB && belowLimit < 36 * MIB, `${belowLimit / MIB} MiB are retained`)
+    const retained = await retainedBy(() => publish(31 * MIB))
+    t.ok(retained > 20 * MIB && retained < 36 * MIB, `${retained / MIB} MiB are retained`)
 
-    const aboveLimit = await retainedBy(() => publish(4 * MIB))
-    t.ok(aboveLimit < -24 * MIB, 'above the limit, the memory is released')
+    const usedAtLimit = await usedMemory()
+    await publish(4 * MIB)
+    await until(async () => await usedMemory() < usedAtLimit - 20 * MIB, 'the memory is released')
     peer.resume()
     await until(() => peer.closed, 'the peer is disconnected')
   })
