@@ -1,0 +1,84 @@
+import type { FastifyTypeProvider } from 'fastify'
+import type { RawMessage } from '../../wire/frame.ts'
+import type { RawSend } from '../handler/context.ts'
+import type { InfoOf, MessagesOf, Serialized, Validated } from './schema-types.ts'
+
+/**
+ * The types of a route that its client needs, for `connect<ContractOf<typeof chat>>(url)`.
+ *
+ * They are named from the server's side: the client sends `Receive` and receives `Send`. They
+ * describe the data on the wire, which differs from the handler's types if a schema transforms
+ * values, as zod schemas can.
+ */
+export interface WebsocketContract<out Params, out Querystring, out Receive, out Send, out Info> {
+  /** The path parameters. */
+  readonly Params: Params
+  /** The query string. */
+  readonly Querystring: Querystring
+  /** The messages that the client sends. */
+  readonly Receive: Receive
+  /** The messages that the client receives. */
+  readonly Send: Send
+  /** The infos of the route: `app.websock.ref<ContractOf<typeof chat>['Info']>(address)`. */
+  readonly Info: Info
+}
+
+/** Added to the contract of a route that has an `answer` schema. */
+interface AnswerContract<out Answer> {
+  /** The client's answers to `ws.ask`, without the ref. */
+  readonly Answer: Answer
+}
+
+/** Added to the contract of a route that has `replies`. */
+interface RepliesContract<out Replies> {
+  /** What `client.request` resolves with, by the kind of request. */
+  readonly Replies: Replies
+}
+
+/** Added to the contract of a route that has `joins`. */
+interface JoinsContract<out Joins> {
+  /** The `result` that `onJoin` receives, by the kind of join. */
+  readonly Joins: Joins
+}
+
+/**
+ * The input and the output of a schema that transforms (Standard Schema: zod, valibot, ArkType).
+ */
+interface StandardSchema<out In, out Out> {
+  readonly '~standard': {
+    readonly types?: { readonly input: In, readonly output: Out } | undefined
+  }
+}
+
+/** The input of a schema, before it transforms. */
+type Input<TP extends FastifyTypeProvider, S> =
+  S extends StandardSchema<infer In, unknown> ? In : Validated<TP, S>
+
+/**
+ * The data on the wire for an outgoing schema. Handlers pass one side of a transforming schema, and
+ * the wire carries the other. Which is which depends on the serializer compiler:
+ * fastify-type-provider-zod 5 and later encode the output, and earlier versions parse the input.
+ */
+type OnWire<TP extends FastifyTypeProvider, S> = S extends StandardSchema<infer In, infer Out>
+  ? [Serialized<TP, S>, Out] extends [Out, Serialized<TP, S>] ? In : Out
+  : Serialized<TP, S>
+
+/**
+ * The contract of a schema object, for clients that share the schema but do not import the route.
+ *
+ * @example
+ * const client = connect<SchemaContract<TypeBoxTypeProvider, typeof schema>>(url)
+ */
+export type SchemaContract<TP extends FastifyTypeProvider, S> = WebsocketContract<
+  S extends { params: infer P } ? Input<TP, P> : unknown,
+  S extends { querystring: infer P } ? Input<TP, P> : unknown,
+  MessagesOf<S> extends { receive: infer P } ? Input<TP, P> : RawMessage,
+  MessagesOf<S> extends { send: infer P } ? OnWire<TP, P> : RawSend,
+  InfoOf<TP, S, {}>
+> & (MessagesOf<S> extends { answer: infer P } ? AnswerContract<Input<TP, P>> : unknown)
+  & (MessagesOf<S> extends { replies: infer P }
+    ? RepliesContract<{ [Kind in keyof P]: OnWire<TP, P[Kind]> }>
+    : unknown)
+  & (MessagesOf<S> extends { joins: infer P }
+    ? JoinsContract<{ [Kind in keyof P]: OnWire<TP, P[Kind]> }>
+    : unknown)
