@@ -52,6 +52,7 @@ export const route = withTypeProvider<TypeBoxTypeProvider>().defineWebsocketRout
           // @ts-expect-error -- the topic is not kept
           await ws.append(topic<{ Message: { text: string } }>('plain'), { text }, { id: ref })
           await ws.append(room, { text }, { id: [user, ref] })
+          await ws.append(room, { text }, { id: [42, ref] })
           return ws.reply()
         }
       }

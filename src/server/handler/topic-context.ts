@@ -10,14 +10,17 @@ export interface FollowOptions {
   readonly last?: number
 }
 
+type IdPart = string | number | null | undefined
+
 /** The options of `ws.append`. */
 export interface AppendOptions {
   /**
    * An idempotency key, usually `[user, ref]`. It is required because clients retry: a second
-   * message with the same id is neither stored nor sent. It is a string, or an array of strings,
-   * with at most 128 characters in total. Undefined, also as an item, turns deduplication off.
+   * message with the same id is neither stored nor sent. It is a string, a number, or an array of
+   * them, with at most 128 characters in total. If any part is undefined or null, or the last part
+   * is empty, the message is not deduplicated.
    */
-  readonly id: string | ReadonlyArray<string | undefined> | undefined
+  readonly id: IdPart | readonly IdPart[]
 }
 
 /** The methods of `ws` for topics, message history and presence. */
