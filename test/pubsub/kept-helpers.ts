@@ -2,7 +2,7 @@ import type { Engine, EngineLog, WebsockOptions } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { hear, join, startRooms } from '../helpers/kept-rooms.ts'
 import type { App, LogLine, Teardown, TestServer } from '../helpers/server.ts'
-import { turns } from '../helpers/until.ts'
+import { turns, until } from '../helpers/until.ts'
 
 export type Rooms = Awaited<ReturnType<typeof startRooms>>
 
@@ -11,7 +11,8 @@ export async function startNode (
   t: Teardown, engine: Engine, options: WebsockOptions = {}, routes?: (app: App) => void
 ): Promise<Rooms> {
   const node = await startRooms(t, { engine, ...options }, routes)
-  await node.app.websock.engineReady()
+  // Faster than `engineReady`, which also waits for the presence of other nodes.
+  await until(() => node.app.websock.stats().engine?.connected === true, 'the connection')
   return node
 }
 

@@ -3,7 +3,7 @@ import type { EngineLog } from '../../src/index.ts'
 import { countUp } from '../../src/testing/engines/node.ts'
 import { connect } from '../helpers/client.ts'
 import { ForgetfulLog } from '../helpers/forgetful-log.ts'
-import { hear, join, room, startRooms } from '../helpers/kept-rooms.ts'
+import { hear, join, room, send, startRooms } from '../helpers/kept-rooms.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
 import { logsMatching, SkippingClock, startNode } from './kept-helpers.ts'
@@ -206,6 +206,25 @@ void t.test('ws.follow closes with 1013 after 2 s of an outage', async (t) => {
   const client = await connect(t, node.url('/rooms/a'))
   await clock.advance(2_000)
   t.strictSame(await client.closed, BROKER_AWAY)
+})
+
+void t.test('a ws.follow that nobody awaits causes no unhandled rejection', async (t) => {
+  const log = new ForgetfulLog()
+  const clock = new SkippingClock(t)
+  const node = await startNode(t, log.engine, {}, (app) => app.get('/both', {
+    schema: { websocket: { send } },
+    websocketHandler: {
+      async init (_args, ws) {
+        void ws.follow(room('a'))
+        await ws.follow(room('b'))
+      }
+    }
+  }))
+  log.network.goDown()
+  const client = await connect(t, node.url('/both'))
+  await clock.advance(2_000)
+  t.strictSame(await client.closed, BROKER_AWAY)
+  t.strictSame(logsMatching(node, /failed/), [])
 })
 
 void t.test('followers of an unresponsive broker time out together, not in turn', async (t) => {

@@ -1,30 +1,12 @@
 import t from 'tap'
-import { topic, type EngineLog } from '../../src/index.ts'
+import type { EngineLog } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
-import { join, room, startRooms } from '../helpers/kept-rooms.ts'
-import { exhaustBufferPool, MIB, retainedBy } from '../helpers/memory.ts'
-import type { App } from '../helpers/server.ts'
+import { countUp } from '../../src/testing/engines/node.ts'
+import { join, startRooms } from '../helpers/kept-rooms.ts'
+import { MIB, retainedBy } from '../helpers/memory.ts'
 import { turns } from '../helpers/until.ts'
-import { startMemoryNode, startNode } from './kept-helpers.ts'
-
-/** The per-message overhead is an estimate, and the measurement includes compiled code. */
-const TOLERANCE = 1.5
-const KEEP = { messages: 65_536, ms: 3_600_000 }
-
-/** Broadcasts small messages between other allocations, until `isDone` returns true. */
-async function broadcastUntil (app: App, topicCount: number, isDone: (n: number) => boolean) {
-  const results: Array<Promise<unknown>> = []
-  for (let n = 0; !isDone(n); n++) {
-    const name = `room ${n % topicCount}`
-    results.push(app.websock.broadcast(topic(name, { keep: KEEP }), { text: `hello ${n}` }))
-    exhaustBufferPool()
-  }
-  await Promise.all(results)
-}
-
-function describe (bytes: number): string {
-  return `${(bytes / MIB).toFixed(1)} MiB are retained`
-}
+import { startNode } from './kept-helpers.ts'
+import { broadcastUntil, describe, TOLERANCE } from './kept-memory-helpers.ts'
 
 void t.test('maxKeptBytes bounds the memory of small messages', async (t) => {
   const maxKeptBytes = 4 * MIB
@@ -49,7 +31,7 @@ void t.test('the cache does not retain the chunks that an engine has read', asyn
     }
   }
   const node = await startNode(t, engine)
-  for (let n = 1; n <= 500; n++) await node.app.websock.broadcast(room('many'), { event: 'said', n })
+  await node.say('many', ...countUp(500))
   const retained = await retainedBy(async () => {
     await join(t, node, '/rooms/many?last=500')
     await turns()
@@ -57,12 +39,3 @@ void t.test('the cache does not retain the chunks that an engine has read', asyn
   t.equal(node.app.websock.stats().kept.messages, 500)
   t.ok(retained < 4 * MIB, describe(retained))
 })
-
-for (const [name, topicCount] of [['one topic', 1], ['a topic each', Infinity]] as const) {
-  void t.test(`an outage retains 16 MiB for small messages in ${name}`, async (t) => {
-    const { app, network, stats } = await startMemoryNode(t)
-    network.goDown()
-    const retained = await retainedBy(() => broadcastUntil(app, topicCount, () => stats().lost > 0))
-    t.ok(retained < TOLERANCE * 16 * MIB, describe(retained))
-  })
-}

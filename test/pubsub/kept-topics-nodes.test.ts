@@ -5,67 +5,74 @@ import { skipWithout } from '../helpers/browser.ts'
 import { connect } from '../helpers/client.ts'
 import { countUp } from '../../src/testing/engines/node.ts'
 import {
-  cut, hear, join, room, send, startPair, startRedisRooms, startRooms, type Joined
+  cut, hear, join, room, startPair, startRedisRooms, startRooms, type Joined
 } from '../helpers/kept-rooms.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { connectAdmin } from '../helpers/redis-clients.ts'
 import { LONG } from '../helpers/scale.ts'
 import { turns, until } from '../helpers/until.ts'
+import { SkippingClock } from './kept-helpers.ts'
 
 const skip = skipWithout('redis-server')
 const STREAM = 'websock:log:1:{websock:k:room a}:k:room a'
 
-void t.test('a client that comes back to another node gets what it missed', { skip }, async (t) => {
+void t.test('all nodes deliver messages in the same order', { skip }, async (t) => {
   const { one, two } = await startPair(t)
   const [first, other] = [await join(t, one, '/rooms/a'), await join(t, two, '/rooms/a')]
-  t.equal(first.joined.recovered, false)
-  const said = await Promise.all([one.say('a', 1, 2, 3), two.say('a', 4, 5, 6)])
+  await Promise.all([one.say('a', 1, 2, 3), two.say('a', 4, 5, 6)])
   const order = await hear(first, 6)
-  t.strictSame(await hear(other, 6), order, 'all nodes have one order')
-  t.strictSame([...order].sort(), [1, 2, 3, 4, 5, 6])
-  await cut(first)
-  const since = said.flat()[order.indexOf(3)]
-  const again = await join(t, two, `/rooms/a?since=${first.joined.position}`)
-  t.strictSame(await hear(again, 6), order)
-  t.strictSame(again.joined, { event: 'joined', recovered: true, position: first.joined.position })
-  const unfollowed = await join(t, one, `/rooms/a?since=${said[0][2] ?? since}`)
-  t.strictSame(await hear(unfollowed, 6 - order.indexOf(3) - 1), order.slice(order.indexOf(3) + 1))
-  const newest = await join(t, one, '/rooms/a?last=2')
-  t.strictSame(await hear(newest, 2), order.slice(-2))
-  t.equal((await join(t, one, '/rooms/a?since=nonsense')).joined.recovered, false)
+  t.strictSame(await hear(other, 6), order)
+  t.strictSame(order.toSorted(), [1, 2, 3, 4, 5, 6])
 })
 
-void t.test('followers get what was published while the broker was away', { skip }, async (t) => {
-  const { redis, proxy, one, two } = await startPair(t, (app) => {
-    app.get('/both', {
-      schema: { websocket: { send } },
-      websocketHandler: {
-        async init (_request, ws) {
-          void ws.follow(room('c'))
-          await ws.follow(room('b'))
-        }
-      }
-    })
-  })
-  const [here, there] = [await join(t, one, '/rooms/a'), await join(t, two, '/rooms/a')]
-  await two.say('a', 1)
-  t.strictSame(await hear(here, 1), [1])
-  proxy.targetPort = (await createRedis(t)).port
+void t.test('replays missed messages on another node', { skip }, async (t) => {
+  const { one, two } = await startPair(t)
+  const [position = ''] = await one.say('a', 1, 2, 3)
+  const client = await join(t, two, `/rooms/a?since=${position}`)
+  t.strictSame(client.joined, { event: 'joined', recovered: true, position })
+  t.strictSame(await hear(client, 2), [2, 3])
+})
+
+void t.test('a client with an unknown position gets `last` from Redis', { skip }, async (t) => {
+  const { one, two } = await startPair(t)
+  await one.say('a', 1, 2, 3)
+  const client = await join(t, two, '/rooms/a?since=nonsense&last=2')
+  t.equal(client.joined.recovered, false)
+  t.strictSame(await hear(client, 2), [2, 3])
+})
+
+void t.test('all nodes deduplicate an id', { skip }, async (t) => {
+  const { one, two } = await startPair(t)
+  const follower = await join(t, two, '/rooms/a')
+  const position = await one.sayOnce(1, ['ann', 'x'])
+  t.equal(await two.sayOnce(2, ['ann', 'x']), position)
+  await two.say('a', 3)
+  t.strictSame(await hear(follower, 2), [1, 3])
+})
+
+void t.test('a message whose acknowledgement was lost is not stored twice', { skip }, async (t) => {
+  const { admin, proxy, one, two } = await startPair(t)
+  const followers = [await join(t, one, '/rooms/a'), await join(t, two, '/rooms/a')]
+  await one.say('a', 1)
+  proxy.isMute = true
+  void one.say('a', 2, 3)
+  await until(async () => await admin.ask('XLEN', STREAM) === 2, 'the unacknowledged append')
+  proxy.isMute = false
   proxy.cut()
-  await until(() => !one.app.websock.ready(), 'the loss of the broker')
-  t.strictSame(await one.say('a', 0), ['not confirmed'])
-  t.equal(one.app.websock.stats().kept.unconfirmed, 1)
-  for (const path of ['/rooms/b', '/both']) {
-    t.equal((await (await connect(t, one.url(path))).closed).code, 1013)
-  }
-  await two.say('a', 2, 3)
-  t.strictSame(await hear(there, 3), [1, 2, 3])
-  proxy.targetPort = redis.port
-  t.strictSame(await hear(here, 2), [2, 3])
-  t.equal(one.logs.some(({ msg }) => /failed/.test(msg)), false, 'no callback failed')
+  void one.say('a', 4)
+  for (const follower of followers) t.strictSame(await hear(follower, 4), [1, 2, 3, 4])
 })
 
-void t.test('a slow client gets the rest after an outage, and costs the broker little', {
+void t.test('followers catch up on what was stored during their outage', { skip }, async (t) => {
+  const { proxy, one, two, goDown } = await startPair(t)
+  const follower = await join(t, one, '/rooms/a')
+  await goDown()
+  await two.say('a', 1, 2)
+  proxy.reconnect()
+  t.strictSame(await hear(follower, 2), [1, 2])
+})
+
+void t.test('a slow client catches up after an outage without rereading much', {
   skip
 }, async (t) => {
   const redis = await startRedis(t)
@@ -77,8 +84,9 @@ void t.test('a slow client gets the rest after an outage, and costs the broker l
     Number(/total_net_output_bytes:(\d+)/.exec(await admin.ask<string>('INFO', 'stats'))?.[1])
   const client = await join(t, node, '/rooms/many')
   client.socket.pause()
-  // More than sockets hold for a client that does not read.
-  const [numbers, text] = [countUp(200), 'x'.repeat(100_000)]
+  // Together these exceed the kernel's buffers for a client that does not read.
+  const numbers = countUp(200)
+  const text = 'x'.repeat(100_000)
   for (const n of numbers) {
     await node.app.websock.broadcast(room('many'), { event: 'said', n, text })
   }
@@ -97,7 +105,7 @@ void t.test('a slow client gets the rest after an outage, and costs the broker l
   t.ok(cost < 4, `${cost} times the bytes of all messages`)
 })
 
-void t.test('clients are told when Redis has lost its data', { skip }, async (t) => {
+void t.test('followers are notified when Redis loses its data', { skip }, async (t) => {
   const { redis, one, two } = await startPair(t)
   const clients = [await join(t, one, '/rooms/a'), await join(t, two, '/rooms/a')]
   const [position = ''] = await one.say('a', 1)
@@ -112,7 +120,7 @@ void t.test('clients are told when Redis has lost its data', { skip }, async (t)
   t.strictSame(await hear(again, 1), [2])
 })
 
-void t.test('a message that a failover lost is told also to those that never had it', {
+void t.test('after a failover, a client that never saw the lost message is not recovered', {
   skip
 }, async (t) => {
   const { proxy, one, two, admin } = await startPair(t)
@@ -121,22 +129,22 @@ void t.test('a message that a failover lost is told also to those that never had
   await cut(away)
   const newest = await admin.ask<string>('GET', `${STREAM}:newest`)
   const [position = ''] = await one.say('a', 2)
-  // What a replica has that is promoted without the newest message.
+  // This is the state of a replica that is promoted without the newest message.
   await admin.ask('XDEL', STREAM, position.slice(7))
   await admin.ask('SET', `${STREAM}:newest`, newest)
   proxy.cut()
   await until(async () =>
-    await admin.ask<string | null>('GET', `${STREAM}:newest`) !== newest, 'a new history')
+    await admin.ask<string | null>('GET', `${STREAM}:newest`) !== newest, 'the reset')
   for (const since of [before, position]) {
     t.equal((await join(t, two, `/rooms/a?since=${since}`)).joined.recovered, false)
   }
 })
 
-void t.test('clients that come back together cost a few reads', { skip }, async (t) => {
+void t.test('clients that reconnect together share a few reads', { skip }, async (t) => {
   const { one, two, admin } = await startPair(t)
   const numbers = countUp(101)
   const positions = await two.say('many', ...numbers)
-  // Its engine checks Redis at the first kept message.
+  // The engine's permission check at the first kept message must not be counted.
   await one.say('a', 1)
   const countReads = async (): Promise<number> => {
     const stats = await admin.ask<string>('INFO', 'commandstats')
@@ -145,18 +153,19 @@ void t.test('clients that come back together cost a few reads', { skip }, async 
   const before = await countReads()
   const clients = await Promise.all(countUp(LONG ? 1_000 : 100).map(async (n) =>
     connect(t, one.url(`/rooms/many?since=${positions[n % 10]}`))))
-  const heard = await Promise.all(clients.map(async (client) => {
+  const replays = await Promise.all(clients.map(async (client) => {
     const { recovered } = await client.nextJson<Joined>()
     return { recovered, numbers: await hear(client, 91) }
   }))
-  t.strictSame(heard, clients.map((_, n) =>
+  t.strictSame(replays, clients.map((_, n) =>
     ({ recovered: true, numbers: numbers.slice(n % 10 + 1, n % 10 + 92) })))
   const reads = await countReads() - before
   t.comment(`${reads} reads`)
   t.ok(reads <= 5, `${reads} reads`)
 })
 
-void t.test('the first kept topic finds out what Redis cannot keep', { skip }, async (t) => {
+void t.test('the first kept message logs Redis settings that lose history', { skip }, async (t) => {
+  const clock = new SkippingClock(t)
   const redis = await startRedis(t)
   const admin = await connectAdmin(t, redis.port)
   for (const [prepare, wanted] of [
@@ -172,17 +181,20 @@ void t.test('the first kept topic finds out what Redis cannot keep', { skip }, a
     const { app, logs, say } = await startRedisRooms(t, redis.port)
     const reports = (): unknown[] => logs.filter(({ msg }) => /reports a problem/.test(msg))
     t.ok(await app.websock.engineReady())
-    t.strictSame(reports(), [], 'nothing is kept yet')
-    await say('a', 1)
-    // The check is over when the engine has stopped.
-    if (wanted !== undefined) await until(() => reports().length > 0, prepare.join())
-    await app.close()
+    t.strictSame(reports(), [], 'no check before the first kept message')
+    const stored = say('a', 1)
+    if (wanted === undefined) await stored
+    else await until(() => reports().length > 0, prepare.join())
+    // Closing ends the check, so a missing report is final. It also waits for a rejected message.
+    const closed = app.close()
+    if (app.websock.stats().kept.held > 0) await clock.advance(5_100)
+    await closed
     t.match(reports(), wanted === undefined ? [] : [{ err: wanted }])
     t.equal(reports().length, wanted === undefined ? 0 : 1)
   }
 })
 
-void t.test('over an engine without a log followers get live messages only', async (t) => {
+void t.test('over an engine without a log, followers get live messages only', async (t) => {
   const network = new MemoryNetwork()
   const start = () => startRooms(t, { engine: network.createEngine() })
   const [one, two] = [await start(), await start()]
@@ -193,7 +205,7 @@ void t.test('over an engine without a log followers get live messages only', asy
   await until(() => two.app.websock.ready() && one.app.websock.ready(), 'the subscriptions')
   t.strictSame(await one.say('a', 1), [''], 'sent, without a position')
   for (const client of [here, there]) t.strictSame(await client.nextJson(), { event: 'said', n: 1 })
-  // Its callback returns the promise of the broadcast.
+  // The route's callback returns the promise of the broadcast, which resolves with ''.
   for (const n of [2, 3]) {
     here.send({ n })
     for (const client of [here, there]) t.strictSame(await client.nextJson(), { event: 'said', n })
@@ -204,7 +216,7 @@ void t.test('over an engine without a log followers get live messages only', asy
   t.equal(one.app.websock.stats().kept.unconfirmed, 0)
 })
 
-void t.test('what a node has of the log stays within maxKeptBytes', { skip }, async (t) => {
+void t.test('the cache of the log stays within maxKeptBytes', { skip }, async (t) => {
   const { port } = await startRedis(t)
   const node = await startRedisRooms(t, port, { maxKeptBytes: 20_000 })
   const rooms = countUp(20).map((n) => `room ${n}`)

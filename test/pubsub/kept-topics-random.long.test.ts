@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { setTimeout as later } from 'node:timers/promises'
+import { setTimeout as delay } from 'node:timers/promises'
 import t from 'tap'
 import { connect } from '../helpers/client.ts'
 import { keep, room, startRooms, type Heard, type Joined } from '../helpers/kept-rooms.ts'
@@ -7,46 +7,47 @@ import { FUZZ_SEED, pick, randomFrom, type Random } from '../helpers/random.ts'
 import type { Teardown, TestServer } from '../helpers/server.ts'
 
 const CLIENTS = 200
-/** Each 40th client is in the room of large messages, where a client that pauses is too slow. */
+/** Every 40th client follows the room with large messages, where a pause causes a gap. */
 const LARGE_EVERY = 40
 const LARGE = 'x'.repeat(300_000)
 const MESSAGES = 2_000
-/** Connections that are opened while one message is said. */
+/** The number of connections that are opened per broadcast. */
 const VISITS = 12
 
-/** How a client leaves its connection, which it does not look at again. */
-const CUTS: ReadonlyArray<(socket: Socket) => void> = [
+/** The ways in which a client abandons its connection. */
+const DISCONNECTS: ReadonlyArray<(socket: Socket) => void> = [
   (socket) => socket.end(),
-  // Node never closes a socket that is reset while its FIN waits.
+  // Node never closes a socket that is reset while its FIN is pending.
   (socket) => socket.writableEnded ? socket.destroy() : socket.resetAndDestroy(),
-  // Silence: the server is told nothing, and sends until its heartbeat finds out.
+  // A dead peer: the server keeps sending until its heartbeat times out.
   (socket) => socket.pause()
 ]
 
-void t.test('clients that are cut in every way have each message, or are told', async (t) => {
+void t.test('despite disconnects, clients receive every message or are notified', async (t) => {
   const server = await startRooms(t, {
     maxBufferedBytes: 65_536,
     heartbeatIntervalMs: 1_000,
     heartbeatTimeoutMs: 1_000,
     drain: { batchIntervalMs: 10 }
   })
-  const talk = new Talk(server)
+  const publisher = new Publisher(server)
   const random = randomFrom(FUZZ_SEED)
   const clients = Array.from({ length: CLIENTS }, (_, n) =>
-    readToEnd(t, talk, n % LARGE_EVERY === 0 ? 'large' : 'small', randomFrom(random(2 ** 31))))
-  const [counts] = await Promise.all([Promise.all(clients), talk.sayAll()])
+    readToEnd(t, publisher, n % LARGE_EVERY === 0 ? 'large' : 'small', randomFrom(random(2 ** 31))))
+  const [counts] = await Promise.all([Promise.all(clients), publisher.broadcastAll()])
   const sum = (name: 'recovered' | 'missed' | 'tooSlow'): number =>
     counts.reduce((total, each) => total + each[name], 0)
-  t.comment(`${talk.visits} visits: ${sum('recovered')} recovered, ${sum('missed')} missed ` +
+  t.comment(`${publisher.visits} visits: ${sum('recovered')} recovered, ${sum('missed')} missed ` +
     `something, ${sum('tooSlow')} were too slow`)
   t.ok(sum('recovered') > 0 && sum('missed') > 0 && sum('tooSlow') > 0)
   const { recovered, missed } = server.app.websock.stats().kept
-  t.ok(recovered >= sum('recovered') && missed >= sum('missed'), 'others were cut before they knew')
+  // The server also counts clients that disconnected before they received the result.
+  t.ok(recovered >= sum('recovered') && missed >= sum('missed'))
 })
 
 /** Numbered messages in two rooms. */
-class Talk {
-  said = 0
+class Publisher {
+  sent = 0
   visits = 0
   readonly #numbers = new Map<string | undefined, number>()
 
@@ -55,64 +56,66 @@ class Talk {
   /** 0 for the position before the first message. */
   numberAt (position: string): number { return this.#numbers.get(position) ?? 0 }
 
-  async sayAll (): Promise<void> {
+  async broadcastAll (): Promise<void> {
     const { websock } = this.server.app
-    while (this.said < MESSAGES) {
-      const n = ++this.said
+    while (this.sent < MESSAGES) {
+      const n = ++this.sent
       for (const [id, text] of [['small', ''], ['large', LARGE]] as const) {
         this.#numbers.set(await websock.broadcast(room(id), { event: 'said', n, text }), n)
       }
-      // Goes on, too, when all clients wait for the next message.
+      // Waits for enough visits, unless all clients are waiting for the next message.
       for (let before = -1; this.visits < n * VISITS && this.visits !== before;) {
         before = this.visits
-        await later(5)
+        await delay(5)
       }
     }
   }
 
-  async untilSaid (number: number): Promise<void> {
-    while (this.said < Math.min(number, MESSAGES)) await later(5)
+  async untilSent (number: number): Promise<void> {
+    while (this.sent < Math.min(number, MESSAGES)) await delay(5)
   }
 }
 
-/** Reads a room over many connections. Rejects when a message is missing, twice, or said lost. */
-async function readToEnd (t: Teardown, talk: Talk, id: 'small' | 'large', random: Random) {
+/** Reads a room over many connections. Rejects on a skip, a duplicate or a false gap. */
+async function readToEnd (
+  t: Teardown, publisher: Publisher, id: 'small' | 'large', random: Random
+) {
   const counts = { recovered: 0, missed: 0, tooSlow: 0 }
   let position = ''
   let number = 0
   while (number < MESSAGES) {
-    const url = talk.server.url(`/rooms/${id}?since=${position}&last=${random(5)}`)
+    const url = publisher.server.url(`/rooms/${id}?since=${position}&last=${random(5)}`)
     const client = await connect(t, url)
     const { socket } = client.response
-    talk.visits++
+    publisher.visits++
     try {
-      // With 0 it is cut before it knows where it stands.
+      // With 0, the client disconnects before it has received its position.
       let left = random(id === 'large' ? 20 : 4) * random(10)
       for (; left > 0 && number < MESSAGES; left--) {
         const message = await client.nextJson<Joined | Heard>()
         if ('recovered' in message) {
           const isFirst = position === ''
-          const isKept = talk.said - number <= keep.messages
+          const isKept = publisher.sent - number <= keep.messages
           if (message.recovered ? message.position !== position : isKept && !isFirst) {
-            throw new Error(`${number} of ${talk.said}: ${JSON.stringify(message)}`)
+            throw new Error(`${number} of ${publisher.sent}: ${JSON.stringify(message)}`)
           }
           if (message.recovered) counts.recovered++
           else if (!isFirst) counts.missed++
-          number = talk.numberAt(message.position)
+          number = publisher.numberAt(message.position)
         } else if (message.n === number + 1) number++
         else throw new Error(`${message.n} after ${number}`)
         position = message.position
         if (random(id === 'large' ? 5 : 50) > 0) continue
         socket.pause()
-        await talk.untilSaid(talk.said + random(id === 'large' ? 80 : 10))
+        await publisher.untilSent(publisher.sent + random(id === 'large' ? 80 : 10))
         socket.resume()
       }
     } catch (error) {
       if (!/^closed (1012 messages missed|1006 ) /.test((error as Error).message)) throw error
       counts.tooSlow++
     }
-    pick(random, CUTS)(socket)
-    if (random(8) === 0) await talk.untilSaid(talk.said + random(3 * keep.messages))
+    pick(random, DISCONNECTS)(socket)
+    if (random(8) === 0) await publisher.untilSent(publisher.sent + random(3 * keep.messages))
   }
   return counts
 }

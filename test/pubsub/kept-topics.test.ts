@@ -1,51 +1,91 @@
 import { Type, type TSchema } from '@fastify/type-provider-typebox'
+import { decode, encode } from '@msgpack/msgpack'
 import t from 'tap'
-import { typed } from '../../src/index.ts'
+import { topic, typed } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'
-import { cut, hear, join, room, send, startRooms, type Heard } from '../helpers/kept-rooms.ts'
+import {
+  cut, hear, join, keep, room, send, startRooms, type Heard
+} from '../helpers/kept-rooms.ts'
+import type { Teardown } from '../helpers/server.ts'
+import type { Rooms } from './kept-helpers.ts'
 
-void t.test('a client that comes back gets what it has missed, then live messages', async (t) => {
+void t.test('a first visit is not recovered, and gets live messages with positions', async (t) => {
   const server = await startRooms(t)
-  const first = await join(t, server, '/rooms/a')
-  t.equal(first.joined.recovered, false, 'a first visit')
-  const [one = ''] = await server.say('a', 1)
-  t.strictSame(await first.nextJson(), { event: 'said', n: 1, position: one })
-  t.match(one, /^[\w.-]{1,64}$/)
-  await cut(first)
-  await server.say('a', 2, 3)
-  const [again, otherTab] = [
-    await join(t, server, `/rooms/a?since=${one}`), await join(t, server, `/rooms/a?since=${one}`)
-  ]
-  t.strictSame(again.joined, { event: 'joined', recovered: true, position: one })
-  await server.say('a', 4)
-  again.send({ n: 5 })
-  t.strictSame(await hear(again, 4), [2, 3, 4, 5], 'its own message, too')
-  t.strictSame(await hear(otherTab, 4), [2, 3, 4, 5])
-  t.strictSame(await hear(await join(t, server, `/rooms/a?since=${first.joined.position}`), 5),
-    [1, 2, 3, 4, 5], 'a client that never advanced its position')
+  const client = await join(t, server, '/rooms/a')
+  t.equal(client.joined.recovered, false)
+  const [position = ''] = await server.say('a', 1)
+  t.strictSame(await client.nextJson(), { event: 'said', n: 1, position })
+  t.match(position, /^[\w.-]{1,64}$/)
 })
 
-void t.test('a client with an unknown position is told, and gets the newest ones', async (t) => {
+void t.test('the sender receives its own broadcast', async (t) => {
+  const client = await join(t, await startRooms(t), '/rooms/a')
+  client.send({ n: 1 })
+  t.strictSame(await hear(client, 1), [1])
+})
+
+void t.test('replays missed messages after a reconnect, then sends live ones', async (t) => {
+  const server = await startRooms(t)
+  const [position = ''] = await server.say('a', 1, 2, 3)
+  const path = `/rooms/a?since=${position}`
+  const tabs = [await join(t, server, path), await join(t, server, path)]
+  await server.say('a', 4)
+  for (const tab of tabs) {
+    t.strictSame(tab.joined, { event: 'joined', recovered: true, position })
+    t.strictSame(await hear(tab, 3), [2, 3, 4])
+  }
+})
+
+void t.test('recovers a client that disconnected before its first message', async (t) => {
   const server = await startRooms(t)
   const first = await join(t, server, '/rooms/a')
-  await server.say('a', ...Array.from({ length: 20 }, (_, n) => n + 1))
-  const [elsewhere = ''] = await server.say('b', 1)
-  const old = (await first.nextJson<Heard>()).position
-  for (const since of ['', 'nonsense', `${old.slice(0, 7)}x`, elsewhere, old]) {
+  await cut(first)
+  await server.say('a', 1, 2)
+  const again = await join(t, server, `/rooms/a?since=${first.joined.position}`)
+  t.strictSame(await hear(again, 2), [1, 2])
+})
+
+/** Broadcasts 20 messages to a room that keeps 10, and returns the first one's position. */
+async function overflowHistory (server: Rooms): Promise<string> {
+  const [expired = ''] = await server.say('a', ...Array.from({ length: 20 }, (_, n) => n + 1))
+  return expired
+}
+
+void t.test('a client with an unknown position gets the `last` newest messages', async (t) => {
+  const server = await startRooms(t)
+  const expired = await overflowHistory(server)
+  const [ofOtherTopic = ''] = await server.say('b', 1)
+  for (const since of ['', 'nonsense', `${expired.slice(0, 7)}x`, ofOtherTopic, expired]) {
     const client = await join(t, server, `/rooms/a?last=3&since=${since}`)
     t.equal(client.joined.recovered, false, since)
     t.strictSame(await hear(client, 3), [18, 19, 20])
-    const again = await join(t, server, `/rooms/a?since=${client.joined.position}`)
-    t.equal(again.joined.recovered, true, 'it was cut before they arrived')
-    t.strictSame(await hear(again, 3), [18, 19, 20])
   }
-  const { followers, recovered, missed } = server.app.websock.stats().kept
-  t.strictSame({ followers, recovered, missed }, { followers: 11, recovered: 5, missed: 2 })
-  t.equal(server.logs.length, 1)
-  t.match(server.logs[0], { missed: 1, messages: 11, msg: /not kept any more/ })
 })
 
-void t.test('ws.unsubscribe ends it, and a second ws.follow replaces the first', async (t) => {
+void t.test('recovers a client that disconnected before the `last` messages', async (t) => {
+  const server = await startRooms(t)
+  await overflowHistory(server)
+  const { position } = (await join(t, server, '/rooms/a?last=3')).joined
+  const again = await join(t, server, `/rooms/a?since=${position}`)
+  t.equal(again.joined.recovered, true)
+  t.strictSame(await hear(again, 3), [18, 19, 20])
+})
+
+void t.test('counts recoveries, and logs failed ones with throttling', async (t) => {
+  const server = await startRooms(t)
+  const expired = await overflowHistory(server)
+  const firstVisit = await join(t, server, '/rooms/a')
+  for (const since of [firstVisit.joined.position, expired, expired]) {
+    await join(t, server, `/rooms/a?since=${since}`)
+  }
+  const { followers, recovered, missed } = server.app.websock.stats().kept
+  t.strictSame({ followers, recovered, missed }, { followers: 4, recovered: 1, missed: 2 })
+  t.equal(server.logs.length, 1)
+  t.match(server.logs[0], { missed: 1, messages: 10, msg: /not kept any more/ })
+})
+
+/** A client of `/steps` follows room a by sending `since`, and unsubscribes by sending `{}`. */
+async function startSteps (t: Teardown) {
   const server = await startRooms(t, {}, (app) => app.get('/steps', {
     schema: { websocket: { receive: typed<{ since?: string }>(), send } },
     websocketHandler: {
@@ -54,26 +94,36 @@ void t.test('ws.unsubscribe ends it, and a second ws.follow replaces the first',
           ws.unsubscribe(room('a'))
           return ws.push({ event: 'pong' })
         }
-        // Outside the callback: what follows comes behind this message, too.
+        // In a task too, the replay is queued after the message that reports the result.
         ws.run(async () => ws.send({ event: 'joined', ...await ws.follow(room('a'), since) }))
       }
     }
   }))
-  const [one] = await server.say('a', 1, 2)
-  const client = await connect(t, server.url('/steps'))
-  for (let times = 0; times < 2; times++) {
-    t.match(await client.askJson({ since: one }), { event: 'joined', recovered: true })
+  const [since] = await server.say('a', 1, 2)
+  return { server, since, client: await connect(t, server.url('/steps')) }
+}
+
+void t.test('a second ws.follow replaces the first', async (t) => {
+  const { server, since, client } = await startSteps(t)
+  for (let call = 0; call < 2; call++) {
+    t.match(await client.askJson({ since }), { event: 'joined', recovered: true })
     t.strictSame(await hear(client, 1), [2])
   }
-  await server.say('a', 3)
-  t.strictSame(await hear(client, 1), [3], 'once')
+  await server.say('a', 3, 4)
+  t.strictSame(await hear(client, 2), [3, 4])
+})
+
+void t.test('ws.unsubscribe stops following', async (t) => {
+  const { server, since, client } = await startSteps(t)
+  await client.askJson({ since })
+  await hear(client, 1)
   t.strictSame(await client.askJson({}), { event: 'pong' })
-  await server.say('a', 4)
+  await server.say('a', 3)
   t.strictSame(await client.askJson({}), { event: 'pong' })
   t.equal(server.app.websock.stats().kept.followers, 0)
 })
 
-void t.test('who lacks a message that a route cannot send is told by another route', async (t) => {
+void t.test('a client that skipped a message is not recovered on another schema', async (t) => {
   const Joined = Type.Object({
     event: Type.Literal('joined'), recovered: Type.Boolean(), position: Type.String()
   })
@@ -107,4 +157,26 @@ void t.test('who lacks a message that a route cannot send is told by another rou
   t.match(position, /^[\w.-]{1,64}$/)
   t.equal((await join(t, server, `/next?since=${position}`)).joined.recovered, false)
   t.equal((await join(t, server, `/next?since=${one}`)).joined.recovered, true)
+})
+
+void t.test('a codec encodes a replay from the stored copy, not the reused buffer', async (t) => {
+  const files = topic<{ Message: { data: Uint8Array } }>('files', { keep })
+  const server = await startRooms(t, {}, (app) => app.get('/files', {
+    schema: { websocket: { send: typed<object>() } },
+    websocketOptions: { codec: { opcode: 'binary', encode: (value) => encode(value), decode } },
+    websocketHandler: {
+      init: async (_args, ws) => ws.push(await ws.follow(files, '', { last: 1 }))
+    }
+  }))
+  const live = await connect(t, server.url('/files'))
+  await live.next()
+  const data = Uint8Array.of(1, 2, 3)
+  void server.app.websock.broadcast(files, { data })
+  data.fill(0)
+  const late = await connect(t, server.url('/files'))
+  await late.next()
+  for (const client of [live, late]) {
+    const message = decode(await client.next() as Buffer) as { data: Uint8Array }
+    t.strictSame([...message.data], [1, 2, 3])
+  }
 })

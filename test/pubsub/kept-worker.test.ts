@@ -62,7 +62,8 @@ for (const [name, startBroker] of Object.entries(BROKERS)) {
     })
 
     for (const awaitsReady of [false, true]) {
-      await t.test(`if it publishes ${awaitsReady ? 'after' : 'without'} app.ready()`, async (t) => {
+      const when = awaitsReady ? 'after' : 'without'
+      await t.test(`if it publishes ${when} app.ready()`, async (t) => {
         const { app } = await registerWorker(t, createEngine())
         if (awaitsReady) await app.ready()
         const sent = [...countUp(3_000), new Date(0)]

@@ -134,7 +134,7 @@ export class Feeds<Prepared> implements FeedOwner<Prepared> {
     this.#options.logger.logThrottled('warn', { ...this.#options.stats() }, message)
   }
 
-  /** Closes a follower whose next message is gone. After reconnecting it gets `recovered: false`. */
+  /** Closes a follower whose next message is gone. It reconnects to `recovered: false`. */
   onHistoryGap (follower: Follower<Prepared>): void {
     this.#followersWithGap.push(follower)
     this.#closeTimer ??= setTimeout(() => this.#closeBatch(), 0)

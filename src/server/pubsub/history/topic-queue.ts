@@ -39,7 +39,7 @@ export class TopicQueue {
   isFlushing = false
   /** Consecutive appends that were followed by a disconnect from the broker. */
   disconnects = 0
-  /** If the engine's count of outages reaches this, the last failed append ended in a disconnect. */
+  /** The last failed append ended in a disconnect if the engine's outage count reaches this. */
   suspectedOutage = Infinity
   /** The earliest time of the next attempt while it is quarantined. */
   retryAt = 0
