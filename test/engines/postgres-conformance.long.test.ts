@@ -1,19 +1,26 @@
-import { Pool } from 'pg'
 import t from 'tap'
 import { postgresEngine } from '../../src/engines/postgres-engine.ts'
 import type { EngineHarness } from '../../src/testing/engines/index.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { forkEngines, runConformance } from '../helpers/engines.ts'
-import {
-  startPostgres, startStandby, type PostgresServer
-} from '../helpers/postgres.ts'
+import { createPool, startPostgres, startStandby, type PostgresServer } from '../helpers/postgres.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import type { Teardown } from '../helpers/server.ts'
+import { testTwoNodes } from '../pubsub/two-nodes.ts'
+
+const skip = skipWithout('postgres')
+// Each test has its own server.
+t.jobs = 2
 
 const HISTORY_TABLES = ['topics', 'entries', 'marks', 'senders']
 
-void t.test('postgresEngine conforms', { skip: skipWithout('postgres') }, async (t) => {
+void t.test('postgresEngine conforms', { skip }, async (t) => {
   runConformance(t, await createHarness(t))
+})
+
+void t.test('two nodes over PostgreSQL', { skip }, async (t) => {
+  const pool = createPool(t, (await startPostgres(t)).port)
+  await testTwoNodes(t, () => postgresEngine(pool))
 })
 
 /** Engines connect through a proxy, which stands for the address that a failover moves. */
@@ -21,7 +28,7 @@ async function createHarness (t: Teardown): Promise<EngineHarness> {
   let primary = await startPostgres(t)
   let former = primary
   const proxy = await startProxy(t, primary.port)
-  const pool = new Pool({ host: '127.0.0.1', port: proxy.port, user: 'test', database: 'postgres' })
+  const pool = createPool(t, proxy.port)
   return {
     hasLog: true,
     addsOnce: true,
