@@ -3,17 +3,20 @@ import type { Engine } from 'fastify-websock'
 import { localEngine, type LocalEngineOptions } from 'fastify-websock/local'
 
 /**
- * The engine for the broker in REDIS_URL or NATS_URL. Without one, connects the processes of this
- * port and keeps their messages for its next start, if Node has SQLite. If it has none, connects
- * those that the parent of this process has started. Undefined when this process is the only one.
+ * Returns the engine for the broker in REDIS_URL, NATS_URL or POSTGRES_URL.
+ *
+ * Without a broker it returns a local engine. If Node has SQLite, that connects the processes on
+ * this port and keeps their history across restarts. Otherwise it connects the processes that have
+ * the same parent, and a single process gets no engine.
  */
 export async function openEngine (
   app: FastifyInstance,
-  { REDIS_URL, NATS_URL, PORT = '3000' }: NodeJS.ProcessEnv,
+  { REDIS_URL, NATS_URL, POSTGRES_URL, PORT = '3000' }: NodeJS.ProcessEnv,
   processes = 1
 ): Promise<Engine | undefined> {
   if (REDIS_URL) return openRedis(REDIS_URL)
   if (NATS_URL) return openNats(app, NATS_URL)
+  if (POSTGRES_URL) return openPostgres(app, POSTGRES_URL)
   const { DatabaseSync: Database } = (process.getBuiltinModule('node:sqlite') ?? {}) as
     { DatabaseSync?: LocalEngineOptions['Database'] }
   // Port 0 is another one at each start.
@@ -38,4 +41,13 @@ async function openNats (app: FastifyInstance, servers: string): Promise<Engine>
   const connection = await connect({ servers, maxReconnectAttempts: -1, waitOnFirstConnect: true })
   app.addHook('onClose', () => connection.close())
   return natsEngine(connection)
+}
+
+async function openPostgres (app: FastifyInstance, connectionString: string): Promise<Engine> {
+  const { Pool } = await import('pg')
+  const { postgresEngine } = await import('fastify-websock/postgres')
+  // The engine opens its own connections with the settings of this pool.
+  const pool = new Pool({ connectionString })
+  app.addHook('onClose', () => pool.end())
+  return postgresEngine(pool)
 }

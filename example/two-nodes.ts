@@ -8,8 +8,8 @@ import { openEngine } from './engine.ts'
 import { firstSignal } from './first-signal.ts'
 import { pages } from './pages.ts'
 
-// Runs one chat on two processes with a port each: `npm run two-nodes`. REDIS_URL or NATS_URL
-// connects them through a broker.
+// Runs one chat on two processes with a port each: `npm run two-nodes`. REDIS_URL, NATS_URL or
+// POSTGRES_URL connects them through a broker.
 
 /** Starts a node: the same chat as in a single process, with an engine. */
 async function startNode (port: number): Promise<void> {

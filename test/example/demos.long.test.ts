@@ -8,6 +8,7 @@ import { startNats, startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { connect, connectAndSend, refused, type Client } from '../helpers/client.ts'
 import { startExample } from '../helpers/example.ts'
+import { startPostgres } from '../helpers/postgres.ts'
 
 /** The server of tests that do not stop it. */
 const example = startExample(t)
@@ -147,6 +148,8 @@ for (const [name, program, open] of [
     ({ REDIS_URL: `redis://127.0.0.1:${(await startRedis(t)).port}` }))],
   ['over NATS', 'nats-server', openNodes(async (t) =>
     ({ NATS_URL: `nats://127.0.0.1:${(await startNats(t)).port}` }))],
+  ['over PostgreSQL', 'postgres', openNodes(async (t) =>
+    ({ POSTGRES_URL: (await startPostgres(t)).url }))],
   // The connections go to the processes by turns.
   ['on one port', 'node', async (t: Test) => {
     const { ws, stop } = await startExample(t, 0, { WORKERS: '2' })
