@@ -18,8 +18,10 @@ export class TopicKeys {
    * Where the stream is stored if `entries` is taken. Undefined if that cannot happen.
    *
    * When a hash tag gives the topics `posts` and `posts:newest` the same tag, `newest` of the first
-   * is `entries` of the second. The first always wins. The second uses its regular key while that
-   * is free, because nodes of 0.4.0 look for it there.
+   * is `entries` of the second. The first always wins.
+   *
+   * Compatibility (0.4.0): the second uses its regular key for as long as that is free. Otherwise
+   * nodes of 0.4.0 would not find its messages.
    */
   readonly spareEntries: string | undefined
   readonly #prefix: string
