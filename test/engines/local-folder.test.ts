@@ -1,5 +1,5 @@
 import {
-  chmodSync, lstatSync, mkdirSync, readdirSync, rmSync, statSync, symlinkSync
+  chmodSync, lstatSync, mkdirSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync
 } from 'node:fs'
 import { dirname, join as pathOf } from 'node:path'
 import t from 'tap'
@@ -56,6 +56,16 @@ for (const mode of [0o755, 0o770, 0o777]) {
     t.strictSame([modeOf(folder), modeOf(pathOf(folder, USER_FOLDER))], [mode, 0o700])
   })
 }
+
+void t.test('an unrelated file does not make the engine close a shared folder', {
+  skip: skipWithoutLocal
+}, async (t) => {
+  const folder = createFolder(t)
+  chmodSync(folder, 0o755)
+  writeFileSync(pathOf(folder, '0123456789abcdef'), 'an upload, named like a socket')
+  await startEngine(t, localEngine(folder))
+  t.equal(modeOf(folder), 0o755)
+})
 
 for (const { before, after, used } of [
   { before: 0o700, after: 0o2770, used: '.' },

@@ -105,9 +105,7 @@ function chooseFolder (configured: string): string {
   const subfolder = join(configured, userFolderName())
   if (!isOwnFolder(stats)) return subfolder
   const names = readdirSync(configured)
-  if (names.some((name) => isEngineFile(name) && isOwnFile(join(configured, name)))) {
-    return configured
-  }
+  if (names.some((name) => isLeftByEngine(configured, name))) return configured
   return isPrivate(stats) && !names.includes(userFolderName()) ? configured : subfolder
 }
 
@@ -134,6 +132,14 @@ function assertPrivate (path: string, stats: Stats): void {
   if (isOwnFolder(stats) && isPrivate(stats)) return
   throw new Error(`${path} must be a folder of this user that is closed to others (mode 700): ` +
     'change its owner and mode, or give localEngine another folder')
+}
+
+/** A shared folder may have unrelated files whose names look like those of sockets. */
+function isLeftByEngine (folder: string, name: string): boolean {
+  if (!isEngineFile(name)) return false
+  const stats = lstatSync(join(folder, name), { throwIfNoEntry: false })
+  if (stats === undefined || !isOwn(stats)) return false
+  return SOCKET_NAME.test(name) ? stats.isSocket() : stats.isFile()
 }
 
 function isEngineFile (name: string): boolean {
