@@ -4,7 +4,7 @@ import type { MountedRoute } from '../server/plugin/route.ts'
 import { SharedIndexes, type SharedIndex } from '../server/messages/references.ts'
 import { describeChannel } from './channel.ts'
 import type { AsyncApiOptions } from './options.ts'
-import { SchemaBook, toSafeKey } from './schema-book.ts'
+import { SchemaBook, toSafeKey } from './components.ts'
 import type {
   AsyncApiChannel,
   AsyncApiDocument,

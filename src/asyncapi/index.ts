@@ -1,6 +1,6 @@
 export { asyncapi } from './asyncapi.ts'
 export type { AsyncApiOptions } from './options.ts'
-export type { BuildLocalReference } from './schema-book.ts'
+export type { BuildLocalReference } from './components.ts'
 export type {
   AsyncApi,
   AsyncApiChannel,

@@ -7,7 +7,7 @@ import { TypeToken } from '../server/messages/typed.ts'
 import { hasZodCodec } from '../server/messages/zod.ts'
 import type { ChannelOptions } from './channel.ts'
 import { toJson, toJsonSchema, vendorOf } from './json-schema.ts'
-import type { SchemaBook } from './schema-book.ts'
+import type { SchemaBook } from './components.ts'
 import type { AsyncApiMessage, DocumentSchema } from './types.ts'
 
 /** One message. `member` is the schema with its texts and examples. */

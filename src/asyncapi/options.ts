@@ -2,7 +2,7 @@ import type { FastifySchema } from 'fastify'
 import {
   checkOptions, FUNCTION, isFunction, isRecord, ownOptions, type OptionTable
 } from '../server/options/check.ts'
-import type { BuildLocalReference } from './schema-book.ts'
+import type { BuildLocalReference } from './components.ts'
 import type {
   AsyncApiInfo, AsyncApiSecurityScheme, AsyncApiServer, AsyncApiTag, DescribedRoute
 } from './types.ts'
