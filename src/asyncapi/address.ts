@@ -1,29 +1,31 @@
+/** A path parameter of a route. */
 export interface AddressParameter {
   /** The name in the document. */
   readonly name: string
-  /** The name in the route. `*` for the wildcard. */
+  /** The name in the route's URL pattern, or `*` for the wildcard. */
   readonly key: string
   readonly optional: boolean
-  /** The regular expression of the parameter in the route's URL. */
+  /** The regular expression that follows the name in the URL pattern, if there is one. */
   readonly pattern: string | undefined
 }
 
+/** A channel's address, with `{name}` for each of its parameters. */
 export interface Address {
   readonly address: string
   readonly parameters: readonly AddressParameter[]
 }
 
 /** The characters that end a parameter's name in find-my-way. */
-const NAME_ENDS = /[(\-./]/
+const NAME_TERMINATORS = /[(\-./]/
 
 /**
- * Turns a route's URL in find-my-way's syntax into an AsyncAPI channel address:
+ * Converts a URL pattern in the syntax of Fastify's router, find-my-way, to an AsyncAPI address:
  * `/files/:dir/*` becomes `/files/{dir}/{wildcard}`.
  */
 export function parseAddress (url: string): Address {
   const optional = /\/:[^/()]*\?\/?$/.test(url)
-  const whole = url === '*' ? '/*' : url
-  const pattern = optional ? whole.replace(/\?(\/?)$/, '$1') : whole
+  const absolute = url === '*' ? '/*' : url
+  const pattern = optional ? absolute.replace(/\?(\/?)$/, '$1') : absolute
   const parameters: AddressParameter[] = []
   let address = ''
   const add = (key: string, regex?: string): void => {
@@ -34,10 +36,11 @@ export function parseAddress (url: string): Address {
   for (let i = 0; i < pattern.length;) {
     const character = pattern[i] as string
     if (pattern.startsWith('::', i)) {
+      // An escaped colon.
       address += ':'
       i += 2
     } else if (character === ':') {
-      const length = pattern.slice(i + 1).search(NAME_ENDS)
+      const length = pattern.slice(i + 1).search(NAME_TERMINATORS)
       const end = length < 0 ? pattern.length : i + 1 + length
       const close = pattern[end] === '(' ? closingParenthesis(pattern, end) : end
       add(pattern.slice(i + 1, end), close > end ? pattern.slice(end + 1, close - 1) : undefined)
@@ -46,7 +49,7 @@ export function parseAddress (url: string): Address {
       add('*')
       i++
     } else {
-      // Braces, `?` and `#` have a meaning in an address.
+      // Braces, `?` and `#` are reserved in an address.
       address += /[{}?#]/.test(character) ? encodeURIComponent(character) : character
       i++
     }
@@ -56,7 +59,7 @@ export function parseAddress (url: string): Address {
   return { address: address === '' ? '/' : address, parameters }
 }
 
-/** The index after the parenthesis that closes the one at `open`. */
+/** Returns the index after the parenthesis that closes the one at `open`. */
 function closingParenthesis (pattern: string, open: number): number {
   let depth = 0
   for (let i = open; i < pattern.length; i++) {
@@ -67,9 +70,7 @@ function closingParenthesis (pattern: string, open: number): number {
   return pattern.length
 }
 
-/**
- * Builds a unique name. AsyncAPI allows letters, digits, `_` and `-` in the name of a parameter.
- */
+/** Returns an unused name with only the characters that AsyncAPI allows in a parameter. */
 function uniqueName (key: string, taken: readonly AddressParameter[]): string {
   const base = key.replace(/[^\w-]/g, '_') || 'parameter'
   let name = base

@@ -9,8 +9,18 @@ import type { AsyncApi, AsyncApiDocument } from './types.ts'
 import { toYaml } from './yaml.ts'
 
 /**
- * The Fastify plugin: `await app.register(asyncapi, options)`. Describes the websocket routes of
- * its context and below. Throws a coded error for a wrong or unknown option.
+ * A Fastify plugin that generates an AsyncAPI document for the WebSocket routes of its context and
+ * its child contexts. `app.asyncapi()` returns the document. With `routePrefix`, the plugin also
+ * serves the document and an interactive console.
+ *
+ * Startup fails with FST_WEBSOCK_UNDESCRIBABLE if a route's schema cannot be converted.
+ *
+ * @example
+ * await app.register(websock)
+ * await app.register(asyncapi, {
+ *   info: { title: 'Chat', version: '1.0.0' },
+ *   routePrefix: '/docs'
+ * })
  */
 export const asyncapi = fp(register, { fastify: '5.x', name: 'fastify-websock/asyncapi' })
 
@@ -21,10 +31,10 @@ async function register (instance: FastifyInstance, given: AsyncApiOptions): Pro
   instance.addHook('onReady', async () => {
     document = buildDocument(findRoutes(instance), options)
   })
-  instance.decorate('asyncapi', ((wanted = {}) => {
-    // Before the server is ready, the document has the routes declared so far.
+  instance.decorate('asyncapi', ((format = {}) => {
+    // More routes can be declared until the app is ready, so nothing is cached before that.
     const current = document ?? buildDocument(findRoutes(instance), options)
-    if (wanted.yaml !== true) return current
+    if (format.yaml !== true) return current
     if (document === undefined) return toYaml(current)
     yaml ??= toYaml(current)
     return yaml
@@ -32,7 +42,7 @@ async function register (instance: FastifyInstance, given: AsyncApiOptions): Pro
   if (options.routePrefix !== undefined) await servePage(instance, options.routePrefix)
 }
 
-/** The websocket routes of a context and its children, declared before or after this plugin. */
+/** Returns the WebSocket routes of a context and its children. */
 function findRoutes (context: FastifyInstance): readonly MountedRoute[] {
   const routes = findInternals(context)?.onRoute.routes ?? []
   // Fastify creates a child context from its parent with Object.create.

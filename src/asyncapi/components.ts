@@ -5,10 +5,10 @@ import {
 import {
   forEachChild, isObject, toObject, type SchemaObject
 } from '../server/messages/subschemas.ts'
-import { copySchema, toText } from './json-schema.ts'
+import { copySchema, stringify } from './json-schema.ts'
 import type { DocumentSchema } from './types.ts'
 
-/** Names the component of a schema. The parameters are those of @fastify/swagger. */
+/** Returns the name of a schema in `components.schemas`, as in @fastify/swagger. */
 export type BuildLocalReference = (
   schema: SchemaObject,
   baseUri: string,
@@ -16,85 +16,91 @@ export type BuildLocalReference = (
   i: number
 ) => string
 
-interface SchemaText {
+interface SerializedSchema {
   readonly text: string
   /** The schemas that it refers to directly. */
   readonly references: readonly Located[]
 }
 
-/** The schemas of one document. Each referenced schema becomes one component. */
-export class SchemaBook {
-  readonly components: Record<string, DocumentSchema> = {}
+/**
+ * Builds `components.schemas`. Each schema that has an `$id` or is referenced becomes a component.
+ *
+ * Fastify contexts can have different schemas with the same `$id`. Equal ones share a component,
+ * and the others get a suffix: `User`, `User-2`.
+ */
+export class Components {
+  readonly schemas: Record<string, DocumentSchema> = {}
   readonly #buildName: BuildLocalReference
   readonly #names = new Map<SchemaObject, string>()
+  /** The original schema of each component, by name. */
   readonly #sources = new Map<string, Located>()
-  /** For each name that several schemas want: the names that they got, by their digests. */
-  readonly #namesakes = new Map<string, Map<string, string>>()
-  readonly #texts = new Map<SchemaObject, SchemaText>()
+  /** For each name with a collision, the assigned names by the digest of their schema. */
+  readonly #variants = new Map<string, Map<string, string>>()
+  readonly #serialized = new Map<SchemaObject, SerializedSchema>()
 
   constructor (buildName: BuildLocalReference = nameOf) {
     this.#buildName = buildName
   }
 
-  /**
-   * Converts a schema for the document. Throws a TypeError for a reference that cannot be resolved.
-   */
+  /** Converts a schema for the document. Throws a TypeError for an unresolvable reference. */
   add (located: Located): DocumentSchema {
     const converted = toObject(this.#convert(located.schema, located))
-    // With a name, the schema contains a reference to itself, and has become a component.
+    // If the schema refers to itself, the conversion has made it a component.
     const name = this.#names.get(located.schema)
     return name === undefined ? converted : toReference(name)
   }
 
-  #convert (schema: unknown, parent: Located, inPlace = false): DocumentSchema | boolean {
+  #convert (schema: unknown, parent: Located, isInline = false): DocumentSchema | boolean {
     if (!isObject(schema)) return schema !== false
     const located = enter(schema, parent)
-    if (!inPlace && hasId(schema)) return toReference(this.#name(located, '#'))
+    if (!isInline && hasId(schema)) return toReference(this.#name(located, '#'))
     const copy = copySchema(schema, (child) => this.#convert(child, located))
     const ref = refOf(schema)
     if (ref === undefined) return copy
     const reference = toReference(this.#name(resolveOrThrow(ref, located), ref))
-    // Draft 07 ignores keywords beside a reference. Ajv does not.
+    // Draft 07 ignores the siblings of `$ref`, but Ajv applies them. `allOf` preserves that.
     return isOnlyReference(schema) ? reference : { allOf: [reference], ...copy }
   }
 
-  /** The name of a schema's component. Creates the component if it does not exist. */
+  /** Returns the name of a schema's component, and creates the component on first use. */
   #name (located: Located, ref: string): string {
     const { schema } = located
     const known = this.#names.get(schema)
     if (known !== undefined) return known
     const fragment = ref.includes('#') ? ref.slice(ref.indexOf('#')) : '#'
     const given = this.#buildName(schema, located.base, fragment, this.#sources.size)
-    const wanted = toSafeKey(given.replace(/[^\w.-]+/g, '-').replace(/^-+|-+$/g, '')) || 'schema'
-    const name = this.#sources.has(wanted) ? this.#nameBeside(wanted, located) : wanted
+    const sanitized = given.replace(/[^\w.-]+/g, '-').replace(/^-+|-+$/g, '')
+    const preferred = toSafeKey(sanitized) || 'schema'
+    const isTaken = this.#sources.has(preferred)
+    const name = isTaken ? this.#resolveCollision(preferred, located) : preferred
     this.#names.set(schema, name)
     if (this.#sources.has(name)) return name
     this.#sources.set(name, located)
-    // Reserves the place, so that components are in the order in which they are found.
-    this.components[name] = {}
-    this.components[name] = toObject(this.#convert(schema, located, true))
+    // A placeholder, so that a component is listed before those that it refers to.
+    this.schemas[name] = {}
+    this.schemas[name] = toObject(this.#convert(schema, located, true))
     return name
   }
 
-  /** The name of an equal schema of another route, or else a free name. */
-  #nameBeside (wanted: string, located: Located): string {
-    const namesakes = this.#namesakes.get(wanted) ?? new Map<string, string>()
-    this.#namesakes.set(wanted, namesakes)
+  /** Returns the name of an equal schema from another route, or else an unused name. */
+  #resolveCollision (preferred: string, located: Located): string {
+    const variants = this.#variants.get(preferred) ?? new Map<string, string>()
+    this.#variants.set(preferred, variants)
     const digest = this.#digestOf(located)
-    for (let n = namesakes.size + 1; !namesakes.has(digest); n++) {
-      const name = n === 1 ? wanted : `${wanted}-${n}`
+    for (let n = variants.size + 1; !variants.has(digest); n++) {
+      const name = n === 1 ? preferred : `${preferred}-${n}`
       const source = this.#sources.get(name)
-      namesakes.set(source === undefined ? digest : this.#digestOf(source), name)
+      variants.set(source === undefined ? digest : this.#digestOf(source), name)
     }
-    return namesakes.get(digest) as string
+    return variants.get(digest) as string
   }
 
-  /** A hash of the texts of a schema and of all schemas that it refers to. */
+  /** Hashes a schema together with all the schemas that it refers to. */
   #digestOf (located: Located): string {
     const texts = new Set<string>()
     const found = [located]
     for (const next of found) {
-      const { text, references } = this.#textOf(next)
+      const { text, references } = this.#serialize(next)
       if (texts.has(text)) continue
       texts.add(text)
       found.push(...references)
@@ -102,8 +108,8 @@ export class SchemaBook {
     return createHash('sha256').update([...texts].join('\n')).digest('base64')
   }
 
-  #textOf (located: Located): SchemaText {
-    const known = this.#texts.get(located.schema)
+  #serialize (located: Located): SerializedSchema {
+    const known = this.#serialized.get(located.schema)
     if (known !== undefined) return known
     const references: Located[] = []
     const visit = (child: SchemaObject, parent: Located): void => {
@@ -113,8 +119,8 @@ export class SchemaBook {
       forEachChild(child, (inner) => visit(inner, at))
     }
     visit(located.schema, located)
-    const text = { text: toText(located.schema) ?? '', references }
-    this.#texts.set(located.schema, text)
+    const text = { text: stringify(located.schema) ?? '', references }
+    this.#serialized.set(located.schema, text)
     return text
   }
 }
@@ -123,11 +129,12 @@ function resolveOrThrow (ref: string, from: Located): Located {
   const target = resolve(ref, from)
   if (target !== undefined) return target
   throw new TypeError(
-    `the reference ${ref} cannot be resolved: share its schema by app.addSchema, or let ` +
-    '`transform` convert it'
+    `the reference ${ref} cannot be resolved: add its schema with app.addSchema, or replace it ` +
+    'in the `transform` option'
   )
 }
 
+/** The default name: the end of the `$id`, the key in `$defs`, the title, or a number. */
 function nameOf (
   { $id, title }: SchemaObject,
   _baseUri: string,
@@ -140,7 +147,7 @@ function nameOf (
   return last || (typeof title === 'string' && title) || `def-${i}`
 }
 
-/** Renames the key that would set the prototype of an object, here or in a reader. */
+/** Renames `__proto__`, which would set an object's prototype, here or in a client's parser. */
 export function toSafeKey (key: string): string {
   return key === '__proto__' ? 'proto' : key
 }

@@ -4,7 +4,7 @@ import type { MountedRoute } from '../server/plugin/route.ts'
 import { SharedIndexes, type SharedIndex } from '../server/messages/references.ts'
 import { describeChannel } from './channel.ts'
 import type { AsyncApiOptions } from './options.ts'
-import { SchemaBook, toSafeKey } from './components.ts'
+import { Components, toSafeKey } from './components.ts'
 import type {
   AsyncApiChannel,
   AsyncApiDocument,
@@ -19,10 +19,10 @@ import type {
 /** A document under construction. */
 interface Draft {
   readonly options: AsyncApiOptions
-  readonly book: SchemaBook
-  readonly servers: Entries<AsyncApiServer>
-  readonly channels: Entries<AsyncApiChannel>
-  readonly operations: Entries<AsyncApiOperation>
+  readonly components: Components
+  readonly servers: UniqueKeyMap<AsyncApiServer>
+  readonly channels: UniqueKeyMap<AsyncApiChannel>
+  readonly operations: UniqueKeyMap<AsyncApiOperation>
 }
 
 /** Builds the document of these routes. Throws FST_WEBSOCK_UNDESCRIBABLE. */
@@ -30,13 +30,13 @@ export function buildDocument (
   routes: readonly MountedRoute[],
   options: AsyncApiOptions
 ): AsyncApiDocument {
-  const book = new SchemaBook(options.refResolver?.buildLocalReference)
+  const components = new Components(options.refResolver?.buildLocalReference)
   const draft: Draft = {
     options,
-    book,
-    servers: new Entries({ ...options.servers }),
-    channels: new Entries(),
-    operations: new Entries()
+    components,
+    servers: new UniqueKeyMap({ ...options.servers }),
+    channels: new UniqueKeyMap(),
+    operations: new UniqueKeyMap()
   }
   const indexes = new SharedIndexes()
   for (const route of routes) {
@@ -56,28 +56,28 @@ export function buildDocument (
     ...(Object.keys(draft.servers.all).length > 0 && { servers: draft.servers.all }),
     channels: draft.channels.all,
     operations: draft.operations.all,
-    components: { schemas: book.components, ...(securitySchemes && { securitySchemes }) }
+    components: { schemas: components.schemas, ...(securitySchemes && { securitySchemes }) }
   }
 }
 
 function addRoute (draft: Draft, route: MountedRoute, shared: SharedIndex): void {
-  const { options, book } = draft
+  const { options, components } = draft
   const { declared } = route
-  // `schema.hide` may be set by this library, to hide the route from @fastify/swagger. The value of
-  // the application counts here.
-  const own = { ...declared.schema, hide: route.hidden }
-  const given: DescribedRoute = { schema: own, url: declared.url, route: declared }
+  // The library may have set `schema.hide` to hide the route from @fastify/swagger. `route.hidden`
+  // is the value that the application declared.
+  const declaredSchema = { ...declared.schema, hide: route.hidden }
+  const given: DescribedRoute = { schema: declaredSchema, url: declared.url, route: declared }
   const { schema, url } = options.transform?.(given) ?? given
   if (schema.hide === true || options.hide?.(given) === true) return
-  const described = describeChannel({ route, schema, url, shared, book })
+  const described = describeChannel({ route, schema, url, shared, components })
   const { address, parameters, bindings } = described
   const tags = [...new Set(schema.tags)].map((name) =>
     options.tags?.find((tag) => tag.name === name) ?? { name })
-  const messages = new Entries<AsyncApiMessage>()
+  const messages = new UniqueKeyMap<AsyncApiMessage>()
   const id = draft.channels.add(schema.operationId ?? url, {
     address,
     ...(schema.summary !== undefined && { title: schema.summary }),
-    ...describeTexts(schema.description, declared.constraints),
+    ...describeInProse(schema.description, declared.constraints),
     ...serversOf(declared.constraints, draft),
     ...(parameters && { parameters }),
     messages: messages.all,
@@ -104,21 +104,21 @@ function addRoute (draft: Draft, route: MountedRoute, shared: SharedIndex): void
   }
 }
 
-/** Describes constraints in words, because AsyncAPI has no field for them. */
-function describeTexts (
+/** Appends the route's constraints to its description, because AsyncAPI has no field for them. */
+function describeInProse (
   description: string | undefined,
   constraints: Readonly<Record<string, unknown>> | undefined
 ): { description?: string } {
   const { host, version: _header, ...others } = constraints ?? {}
-  const words = [
+  const paragraphs = [
     description,
     host instanceof RegExp ? `Only for hosts that match ${String(host)}.` : undefined,
     ...Object.keys(others).map((name) => `Only for requests that meet the constraint \`${name}\`.`)
   ].filter((text) => text !== undefined && text !== '')
-  return words.length > 0 ? { description: words.join('\n\n') } : {}
+  return paragraphs.length > 0 ? { description: paragraphs.join('\n\n') } : {}
 }
 
-/** The server of a route with a `host` constraint. */
+/** Refers to the servers that match a `host` constraint, and adds one if there is none. */
 function serversOf (
   constraints: Readonly<Record<string, unknown>> | undefined,
   { servers }: Draft
@@ -134,8 +134,9 @@ function serversOf (
 }
 
 /**
- * The security of an operation: each listed scheme is sufficient. AsyncAPI cannot say that two
- * schemes are needed together. Such schemes are both listed, and the description says so.
+ * Describes the security of an operation. In AsyncAPI any one listed scheme is sufficient, and
+ * there is no way to require two. Schemes that are required together are all listed, and the
+ * description explains the combination.
  */
 function describeSecurity (
   requirements: FastifySchema['security'] = [],
@@ -144,7 +145,9 @@ function describeSecurity (
   const listed = new Map<string, AsyncApiSecurityScheme | Reference>()
   for (const [name, scopes] of requirements.flatMap((requirement) => Object.entries(requirement))) {
     if (!Object.hasOwn(schemes, name)) {
-      throw new TypeError(`\`security\` names ${name}, which is not in \`securitySchemes\``)
+      throw new TypeError(
+        `\`schema.security\` uses the unknown scheme ${name}: add it to \`securitySchemes\``
+      )
     }
     const entry = scopes.length > 0
       ? { ...schemes[name] as AsyncApiSecurityScheme, scopes }
@@ -162,22 +165,22 @@ function describeSecurity (
   }
 }
 
-/** Values under unique keys, which need no escaping in a reference. */
-class Entries<Value> {
-  /** For each key: the last number that was added to it to build another. */
-  readonly #last: Map<string, number>
+/** A map that generates its keys. They are unique, and need no escaping in a `$ref`. */
+class UniqueKeyMap<Value> {
+  /** For each key, the last numeric suffix used with it. This keeps many collisions linear. */
+  readonly #suffixes: Map<string, number>
 
   constructor (readonly all: Record<string, Value> = {}) {
-    this.#last = new Map(Object.keys(all).map((key) => [key, 1]))
+    this.#suffixes = new Map(Object.keys(all).map((key) => [key, 1]))
   }
 
-  /** Adds a value under a key that is built from a text. Returns the key. */
-  add (text: string, value: Value): string {
-    const base = toSafeKey(text.replace(/[^\w-]+/g, '.').replace(/^\.+|\.+$/g, '')) || 'root'
+  /** Adds a value under a key derived from `label`, and returns the key. */
+  add (label: string, value: Value): string {
+    const base = toSafeKey(label.replace(/[^\w-]+/g, '.').replace(/^\.+|\.+$/g, '')) || 'root'
     let key = base
-    let last = this.#last.get(base) ?? 1
-    while (this.#last.has(key)) key = `${base}.${++last}`
-    this.#last.set(base, last).set(key, 1)
+    let suffix = this.#suffixes.get(base) ?? 1
+    while (this.#suffixes.has(key)) key = `${base}.${++suffix}`
+    this.#suffixes.set(base, suffix).set(key, 1)
     this.all[key] = value
     return key
   }

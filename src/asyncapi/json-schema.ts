@@ -3,11 +3,11 @@ import {
 } from '../server/messages/subschemas.ts'
 import type { DocumentSchema } from './types.ts'
 
-/** The side of a transforming schema that is on the wire. */
+/** For a schema with transforms, which of its two types is on the wire. */
 export type Side = 'input' | 'output'
 
 /**
- * The interface by which zod, ArkType and others convert to JSON Schema:
+ * The interface through which zod, ArkType and others export JSON Schema:
  * https://standardschema.dev.
  */
 interface StandardSchema {
@@ -20,10 +20,10 @@ interface StandardSchema {
 const TYPES: ReadonlySet<unknown> = new Set(
   ['string', 'number', 'integer', 'boolean', 'object', 'array', 'null'])
 /**
- * Keywords that are not copied to a document: identifiers (references lead to `components`),
- * keywords to which AsyncAPI gives another meaning, and functions or texts of a validator.
+ * Keywords that are not copied to the document: identifiers and definitions, which `components`
+ * replaces; keywords that mean something else in AsyncAPI; and extensions of validators.
  */
-const LEFT_OUT = new Set([
+const OMITTED_KEYWORDS = new Set([
   '__proto__',
   '$anchor',
   '$async',
@@ -47,14 +47,14 @@ const LEFT_OUT = new Set([
 ])
 
 /**
- * Converts a schema to JSON Schema. Returns a JSON Schema unchanged, and converts zod and others by
- * the Standard JSON Schema interface. Throws a TypeError for other schemas.
+ * Returns a JSON Schema unchanged, and converts a schema that implements Standard JSON Schema.
+ * Throws a TypeError for anything else.
  */
 export function toJsonSchema (schema: unknown, side: Side): SchemaObject {
   if (typeof schema === 'boolean') return toObject(schema)
   // Schemas of some libraries are functions or classes.
   if (!isObject(schema) && typeof schema !== 'function') {
-    throw new TypeError(`${typeof schema} is not a schema`)
+    throw new TypeError(`${typeof schema} is not a schema: pass a schema object`)
   }
   if (isStandard(schema)) {
     const { vendor, jsonSchema } = schema['~standard']
@@ -65,13 +65,13 @@ export function toJsonSchema (schema: unknown, side: Side): SchemaObject {
   const prototype: unknown = Object.getPrototypeOf(schema)
   if (isStandard(schema) || (prototype !== Object.prototype && prototype !== null)) {
     throw new TypeError(
-      'it is not JSON Schema and cannot be converted to it: let `transform` convert it'
+      'the schema cannot be converted to JSON Schema: convert it in the `transform` option'
     )
   }
   return schema as SchemaObject
 }
 
-/** The vendor of a schema with the Standard Schema interface, such as `zod`. */
+/** Returns the library of a Standard Schema, such as `zod`. */
 export function vendorOf (schema: unknown): string | undefined {
   return isObject(schema) && isStandard(schema) ? schema['~standard'].vendor : undefined
 }
@@ -86,7 +86,7 @@ export function copySchema (
 ): DocumentSchema {
   const copy: Record<string, unknown> = {}
   for (const [keyword, value] of Object.entries(toDraft07(schema))) {
-    const copied = LEFT_OUT.has(keyword) ? undefined : copyKeyword(keyword, value, convert)
+    const copied = OMITTED_KEYWORDS.has(keyword) ? undefined : copyKeyword(keyword, value, convert)
     if (copied !== undefined) copy[keyword] = copied
   }
   return copy
@@ -98,11 +98,11 @@ function copyKeyword (
   convert: (child: unknown) => unknown
 ): unknown {
   if (hasSubschemas(keyword)) return copyChildren(keyword, value, convert)
-  // OpenAPI has an object of examples.
+  // OpenAPI allows an object here, but JSON Schema requires an array.
   return keyword === 'examples' && !Array.isArray(value) ? undefined : toJson(value)
 }
 
-/** Replaces keywords of later drafts, of OpenAPI and of TypeBox by those of draft 07. */
+/** Translates the keywords of later drafts, OpenAPI and TypeBox to draft 07. */
 function toDraft07 (schema: SchemaObject): SchemaObject {
   const { nullable, example, prefixItems, dependentRequired, dependentSchemas, ...kept } = schema
   const types = [kept['type']].flat().filter((name) => name !== undefined)
@@ -111,8 +111,7 @@ function toDraft07 (schema: SchemaObject): SchemaObject {
   return {
     ...kept,
     ...(isNullable && { type: [...known, 'null'] }),
-    // TypeBox has types such as `bigint` and `undefined`, for validators and codecs that support
-    // them.
+    // TypeBox has non-standard types such as `bigint` and `undefined`.
     ...(known.length < types.length && { type: undefined, 'x-type': types.join(' | ') }),
     ...(example !== undefined && kept['examples'] === undefined && { examples: [example] }),
     ...(Array.isArray(prefixItems) && { items: prefixItems, additionalItems: kept['items'] }),
@@ -126,15 +125,15 @@ function toDraft07 (schema: SchemaObject): SchemaObject {
   }
 }
 
-/** Copies a value as JSON data. Undefined when JSON cannot hold it. */
+/** Returns a deep copy as JSON data, or undefined if the value has no JSON form. */
 export function toJson (value: unknown): unknown {
   if (typeof value === 'string' || typeof value === 'boolean' || value === null) return value
-  const text = toText(value)
+  const text = stringify(value)
   return text === undefined ? undefined : JSON.parse(text) as unknown
 }
 
-/** Writes a value as JSON. Undefined when JSON cannot hold it. */
-export function toText (value: unknown): string | undefined {
+/** Like `JSON.stringify`, but writes a bigint as a number instead of throwing. */
+export function stringify (value: unknown): string | undefined {
   return JSON.stringify(value, (_key, item: unknown) =>
     typeof item === 'bigint' ? Number(item) : item
   ) as string | undefined

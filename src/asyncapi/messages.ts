@@ -7,22 +7,22 @@ import { TypeToken } from '../server/messages/typed.ts'
 import { hasZodCodec } from '../server/messages/zod.ts'
 import type { ChannelOptions } from './channel.ts'
 import { toJson, toJsonSchema, vendorOf } from './json-schema.ts'
-import type { SchemaBook } from './components.ts'
+import type { Components } from './components.ts'
 import type { AsyncApiMessage, DocumentSchema } from './types.ts'
 
-/** One message. `member` is the schema with its texts and examples. */
-interface Found {
+/** One message. `member` is the original schema, which has its description and examples. */
+interface NamedMember {
   readonly name: string
   readonly member: Located
   readonly payload: DocumentSchema
 }
 
-/** The messages of a route without a schema: any text, any bytes. */
-const RAW: readonly AsyncApiMessage[] = [
+/** The messages of a route without a schema. */
+const RAW_MESSAGES: readonly AsyncApiMessage[] = [
   { name: 'text', summary: 'Any text', contentType: 'text/plain', payload: { type: 'string' } },
   {
     name: 'binary',
-    summary: 'Any bytes',
+    summary: 'Any binary data',
     contentType: 'application/octet-stream',
     payload: {},
     'x-opcode': 'binary'
@@ -30,51 +30,65 @@ const RAW: readonly AsyncApiMessage[] = [
 ]
 
 /**
- * Describes the received or sent messages of a route, or the answers to its questions. Each member
- * of a union is a message. Its name is the value of the discriminating field, or else its title.
- * Empty when the schema matches nothing.
+ * Describes one part of `schema.websocket`, with one message for each member of a union. Returns no
+ * messages for a schema that matches nothing.
  */
 export function describeMessages (
-  part: 'receive' | 'send' | 'answer',
-  { route, schema: { deprecated, websocket }, shared, book }: ChannelOptions
+  part: 'receive' | 'send' | 'answer', options: ChannelOptions
 ): readonly AsyncApiMessage[] {
+  const { deprecated, websocket } = options.schema
   const schema = websocket?.[part]
-  const age = { ...(deprecated === true && { deprecated }) }
-  if (schema === undefined) return RAW.map((message) => ({ ...message, ...age }))
-  const codec = firstCodec(route.options)
-  const isBinary = codec?.opcode === 'binary'
-  const unnamed = codec?.opcode === 'text' ? 'text/plain' : 'application/octet-stream'
-  const contentType = codec === undefined ? 'application/json' : codec.contentType ?? unnamed
-  const marks = {
-    ...(part === 'answer' && { summary: 'Answers a question, and repeats its ref' }),
-    ...(isBinary && { 'x-opcode': codec.opcode }),
-    ...age
+  if (schema === undefined) {
+    return RAW_MESSAGES.map((message) => ({ ...message, ...deprecated === true && { deprecated } }))
   }
-  if (schema instanceof TypeToken) return [{ name: 'message', contentType, payload: {}, ...marks }]
-  // zod's serializer encodes, so the schema's input is on the wire. With a `codec` option, only a
-  // schema with two-way transforms is encoded, and any other is parsed to its output.
-  const encodes = codec === undefined ? vendorOf(schema) === 'zod' : hasZodCodec(schema)
-  const json = toJsonSchema(schema, part !== 'send' || encodes ? 'input' : 'output')
-  return nameMembers(flatten(locate(json, shared)), book).map(({ name, member, payload }) => {
+  const shared = {
+    ...describeEncoding(options),
+    ...(part === 'answer' && { summary: 'Answers a question, and repeats its ref' })
+  }
+  if (schema instanceof TypeToken) return [{ name: 'message', ...shared, payload: {} }]
+  const members = flatten(locateWireSchema(schema, part === 'send', options))
+  return nameMembers(members, options.components).map(({ name, member, payload }) => {
     const { title, description, examples, example } = dereference(member).schema
-    const shown = (Array.isArray(examples) ? examples : [example])
+    const messageExamples = (Array.isArray(examples) ? examples : [example])
       .map((value) => ({ payload: toJson(value) }))
       .filter(({ payload }) => payload !== undefined)
     return {
       name,
       ...(typeof title === 'string' && { title }),
       ...(typeof description === 'string' && { description }),
-      contentType,
+      ...shared,
       payload,
-      ...(shown.length > 0 && { examples: shown }),
-      ...marks
+      ...(messageExamples.length > 0 && { examples: messageExamples })
     }
   })
 }
 
-/**
- * The members of a union, also of nested unions. A schema that is not a union is its only member.
- */
+/** Returns the fields that all encoded messages of a route share. */
+export function describeEncoding (
+  { route, schema: { deprecated } }: ChannelOptions
+): Pick<AsyncApiMessage, 'contentType' | 'x-opcode' | 'deprecated'> {
+  const codec = preferredCodec(route.options)
+  const fallback = codec?.opcode === 'text' ? 'text/plain' : 'application/octet-stream'
+  return {
+    contentType: codec === undefined ? 'application/json' : codec.contentType ?? fallback,
+    ...(codec?.opcode === 'binary' && { 'x-opcode': codec.opcode }),
+    ...(deprecated === true && { deprecated })
+  }
+}
+
+/** Converts a message schema to the JSON Schema of what is on the wire. */
+export function locateWireSchema (
+  schema: unknown, isSent: boolean, { route, shared }: ChannelOptions
+): Located {
+  // zod's serializer encodes, so the schema's input is on the wire. With a `codec` option, only a
+  // schema with two-way transforms is encoded, and any other is parsed to its output.
+  const encodes = preferredCodec(route.options) === undefined
+    ? vendorOf(schema) === 'zod'
+    : hasZodCodec(schema as object)
+  return locate(toJsonSchema(schema, isSent && !encodes ? 'output' : 'input'), shared)
+}
+
+/** Returns the members of a union and its nested unions, or else the schema itself. */
 function flatten (whole: Located, seen: readonly SchemaObject[] = []): Located[] {
   const located = dereference(whole)
   if (isNever(located.schema)) return []
@@ -86,33 +100,37 @@ function flatten (whole: Located, seen: readonly SchemaObject[] = []): Located[]
   )
 }
 
-/** Of codecs by their subprotocols the best one. */
-function firstCodec (
-  { codec, subprotocols: [best = ''] }: ChannelOptions['route']['options']
+/** With one codec per subprotocol, the document describes that of the preferred subprotocol. */
+function preferredCodec (
+  { codec, subprotocols: [preferred = ''] }: ChannelOptions['route']['options']
 ): AnyCodec | undefined {
-  return codec === undefined || isCodec(codec) ? codec : codec[best]
+  return codec === undefined || isCodec(codec) ? codec : codec[preferred]
 }
 
-function nameMembers (members: readonly Located[], book: SchemaBook): Found[] {
+/**
+ * Names each member by its discriminator's value, or else by its title, `$id` or position. A member
+ * that allows several string values becomes one message for each.
+ */
+function nameMembers (members: readonly Located[], components: Components): NamedMember[] {
   const { path = [], groups = [] } = findDiscriminator(members) ?? {}
-  return members.flatMap((member, i): Found[] => {
-    const payload = book.add(member)
+  return members.flatMap((member, i): NamedMember[] => {
+    const payload = components.add(member)
     const literals = [...groups]
       .filter(([, group]) => group.includes(member))
       .map(([value]) => value)
-    const texts = literals.filter((value) => typeof value === 'string')
-    if (texts.length > 1) {
-      return texts.map((name) => ({ name, member, payload: narrow(payload, path, name) }))
+    const strings = literals.filter((value) => typeof value === 'string')
+    if (strings.length > 1) {
+      return strings.map((name) => ({ name, member, payload: narrow(payload, path, name) }))
     }
     const { title, $id } = dereference(member).schema
-    const name = [...texts, title, $id, ...literals.map(String)]
+    const name = [...strings, title, $id, ...literals.map(String)]
       .find((text) => typeof text === 'string' && text !== '') as string | undefined
     const number = members.length === 1 ? '' : ` ${i + 1}`
     return [{ name: name ?? `message${number}`, member, payload }]
   })
 }
 
-/** Restricts a payload to one of the values of its discriminating field. */
+/** Restricts a payload to one value of its discriminator, unless that field is nested. */
 function narrow (
   payload: DocumentSchema, [field = '', ...inner]: readonly string[], value: string
 ): DocumentSchema {
@@ -125,17 +143,20 @@ function narrow (
   return { ...payload, properties: { ...properties, [field]: { ...property, const: value } } }
 }
 
-interface View {
+/** Ends the search in a schema that includes itself through `allOf`. */
+const MAX_ALL_OF_DEPTH = 16
+
+interface ObjectProperties {
   readonly properties: Map<string, Located>
   readonly required: Set<string>
 }
 
-/** The properties of an object schema, each with its location. */
+/** Collects the properties of an object schema, including those of its `allOf` parts. */
 export function propertiesOf (
   located: Located,
-  found: View = { properties: new Map(), required: new Set() },
+  found: ObjectProperties = { properties: new Map(), required: new Set() },
   depth = 0
-): View {
+): ObjectProperties {
   const target = dereference(located)
   const { properties, required, allOf } = target.schema
   if (isObject(properties)) {
@@ -144,7 +165,7 @@ export function propertiesOf (
     }
   }
   if (Array.isArray(required)) for (const key of required) found.required.add(String(key))
-  if (Array.isArray(allOf) && depth < 16) {
+  if (Array.isArray(allOf) && depth < MAX_ALL_OF_DEPTH) {
     for (const part of allOf) propertiesOf(enter(toObject(part), target), found, depth + 1)
   }
   return found

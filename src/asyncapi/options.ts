@@ -9,27 +9,27 @@ import type {
 
 /** The options of `app.register(asyncapi, options)`. */
 export interface AsyncApiOptions {
-  /** Default: the title `WebSocket API` and the version `0.0.0`. */
+  /** The AsyncAPI Info Object. Default: the title `WebSocket API` and the version `0.0.0`. */
   readonly info?: Partial<AsyncApiInfo>
-  /** Servers by name. Default none: the server that serves the document. */
+  /** Servers by name. The console can connect to them, in addition to the app that serves it. */
   readonly servers?: Readonly<Record<string, AsyncApiServer>>
-  /** Descriptions of the tags that routes have in `schema.tags`. */
+  /** Descriptions of the tags that routes list in `schema.tags`. */
   readonly tags?: readonly AsyncApiTag[]
-  /** The security schemes that routes name in `schema.security`. */
+  /** The security schemes that routes refer to in `schema.security`. */
   readonly securitySchemes?: Readonly<Record<string, AsyncApiSecurityScheme>>
   /**
-   * Replaces the schema or URL of a route in the document. Use it for schemas that are not JSON
-   * Schema, or to add texts.
+   * Returns the schema and URL to document for a route. Use it to convert schemas that are not JSON
+   * Schema, or to add descriptions.
    */
   readonly transform?: (route: DescribedRoute) => {
     readonly schema: FastifySchema
     readonly url: string
   }
-  /** Leaves a route out of the document when it returns true, like `schema.hide: true`. */
+  /** Omits a route from the document by returning true, like `schema.hide: true`. */
   readonly hide?: (route: DescribedRoute) => boolean
-  /** Names the components of schemas with an `$id`. Default: the last part of the id. */
+  /** Names the components of schemas with an `$id`. Default: the last segment of the id. */
   readonly refResolver?: { readonly buildLocalReference: BuildLocalReference }
-  /** The path of the page, such as `/docs`. Default: no page. */
+  /** The path of the console, such as `/docs`. Without it, nothing is served. */
   readonly routePrefix?: string
 }
 
@@ -38,26 +38,25 @@ const OPTIONS: OptionTable<AsyncApiOptions> = {
     words: 'an object whose title, version and description are strings if set',
     fits: (value) =>
       isRecord(value) &&
-      ['title', 'version', 'description'].every((key) => isTextOrLess(value[key]))
+      ['title', 'version', 'description'].every((key) => isOptionalString(value[key]))
   }],
   servers: [{
     words: 'an object of servers such as { production: { host: "example.com", protocol: "wss" } }',
     fits: (value) =>
-      isMap(value, ({ host, protocol }) => typeof host === 'string' && typeof protocol === 'string')
+      isMapOf(value, ({ host, protocol }) =>
+        typeof host === 'string' && typeof protocol === 'string')
   }],
   tags: [{
-    words: 'a list of tags such as { name: "chat", description: "…" }',
+    words: 'an array of tags such as { name: "chat", description: "…" }',
     fits: (value) =>
       Array.isArray(value) &&
-      value.every(
-        (tag) =>
-          isRecord(tag) && typeof tag['name'] === 'string' && isTextOrLess(tag['description'])
-      )
+      value.every((tag) =>
+        isRecord(tag) && typeof tag['name'] === 'string' && isOptionalString(tag['description']))
   }],
   securitySchemes: [{
     words:
       'an object of schemes such as { session: { type: "httpApiKey", in: "cookie", name: "sid" } }',
-    fits: (value) => isMap(value, ({ type }) => typeof type === 'string')
+    fits: (value) => isMapOf(value, ({ type }) => typeof type === 'string')
   }],
   transform: [FUNCTION],
   hide: [FUNCTION],
@@ -76,19 +75,19 @@ export function checkAsyncApiOptions (given: AsyncApiOptions): AsyncApiOptions {
   return checkOptions(ownOptions(given, OPTIONS), OPTIONS, 'of fastify-websock/asyncapi')
 }
 
-/** An object whose keys AsyncAPI allows and whose values fit. */
-function isMap (
+/** True for an object whose keys AsyncAPI allows, and whose values are all valid objects. */
+function isMapOf (
   value: unknown,
-  fits: (item: Readonly<Record<string, unknown>>) => boolean
+  isValid: (item: Readonly<Record<string, unknown>>) => boolean
 ): boolean {
   return (
     isRecord(value) &&
     Object.entries(value).every(
-      ([key, item]) => /^[\w.-]+$/.test(key) && isRecord(item) && fits(item)
+      ([key, item]) => /^[\w.-]+$/.test(key) && isRecord(item) && isValid(item)
     )
   )
 }
 
-function isTextOrLess (value: unknown): boolean {
+function isOptionalString (value: unknown): boolean {
   return value === undefined || typeof value === 'string'
 }

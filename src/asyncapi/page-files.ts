@@ -2,8 +2,8 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
 /**
- * The texts of the page's files, by their names. scripts/write-page.js replaces this module in
- * `dist` by one that contains them, so that a server which is bundled into one file has them, too.
+ * Returns the contents of the page's files by name. In `dist`, scripts/write-page.js replaces this
+ * module with one that embeds them, so that the page also works in a bundled server.
  */
 export function readPageFiles (): ReadonlyMap<string, string> {
   const folder = join(__dirname, 'page')

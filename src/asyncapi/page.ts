@@ -4,7 +4,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { readPageFiles } from './page-files.ts'
 import type { AsyncApiDocument } from './types.ts'
 
-const TYPES: Readonly<Record<string, string>> = {
+const CONTENT_TYPES: Readonly<Record<string, string>> = {
   '.html': 'text/html; charset=utf-8',
   '.css': 'text/css; charset=utf-8',
   '.mjs': 'text/javascript; charset=utf-8',
@@ -21,7 +21,7 @@ export async function servePage (instance: FastifyInstance, prefix: string): Pro
       })
     }
     for (const [name, text] of readPageFiles()) {
-      const type = TYPES[extname(name)] ?? 'text/plain; charset=utf-8'
+      const type = CONTENT_TYPES[extname(name)] ?? 'text/plain; charset=utf-8'
       if (name !== 'index.html') serve(`/${name}`, type, () => text)
       else {
         serve('/', type, (url) => text
@@ -35,8 +35,8 @@ export async function servePage (instance: FastifyInstance, prefix: string): Pro
 }
 
 /**
- * The base URL of the page's files for a request with or without a slash at the end. Relative,
- * because a proxy may serve the app below another path.
+ * Returns the base URL of the page's files, for a request with or without a trailing slash. It is
+ * relative because a proxy may serve the app under another path.
  */
 function baseOf (url: string): string {
   const [path = ''] = url.split(/[?#]/)
@@ -47,23 +47,23 @@ function escapeAttribute (text: string): string {
   return text.replaceAll('&', '&amp;').replaceAll('"', '&quot;').replaceAll('<', '&lt;')
 }
 
-/** Sends a body with an ETag. Browsers ask each time, and get 304 when it has not changed. */
+/** Sends a body with an ETag. Browsers revalidate on every load, and get 304 if it is unchanged. */
 function send (request: FastifyRequest, reply: FastifyReply, type: string, body: string): void {
   const etag = `"${createHash('sha256').update(body).digest('base64url').slice(0, 27)}"`
   reply
     .header('etag', etag)
     .header('cache-control', 'no-cache')
     .header('x-content-type-options', 'nosniff')
-  const known = (request.headers['if-none-match'] ?? '')
+  const cachedTags = (request.headers['if-none-match'] ?? '')
     .split(/\s*,\s*/)
     .map((tag) => tag.replace(/^W\//, ''))
-  if (known.includes(etag) || known.includes('*')) reply.code(304).send()
+  if (cachedTags.includes(etag) || cachedTags.includes('*')) reply.code(304).send()
   else reply.type(type).send(body)
 }
 
 /**
- * Allows only scripts and styles of the page's files, and connections only to this server and the
- * document's servers.
+ * Allows only the page's own scripts and styles, and connections only to this app and to the
+ * document's servers. A host with unusual characters is skipped: it could inject a directive.
  */
 function contentSecurityPolicy ({ servers = {} }: AsyncApiDocument): string {
   const hosts = Object.values(servers)

@@ -1,4 +1,4 @@
-import t from 'tap'
+import t, { type Test } from 'tap'
 import { Type } from '@fastify/type-provider-typebox'
 import websock, { typed, type BinaryCodec } from '../../src/index.ts'
 import { describe, diagnose, exampleRoutes } from '../helpers/asyncapi.ts'
@@ -19,16 +19,18 @@ void t.test("AsyncAPI's parser accepts every route of the example", async (t) =>
     '/ws/gossip', '/ws/stream'
   ])
   t.strictSame(await diagnose(document), [])
-  t.strictSame(await diagnose(app.asyncapi({ yaml: true })), [], 'the same as YAML')
-  t.ok('ws.gossip.send' in document.operations)
-  t.notOk('ws.gossip.receive' in document.operations, 'it has no handleIn')
+  t.strictSame(await diagnose(app.asyncapi({ yaml: true })), [], 'also as YAML')
+})
+
+void t.test('a large union is split into named messages', async (t) => {
+  const { document } = await describe(t, exampleRoutes)
   const { messages } = document.channels['socket']!
   t.ok(Object.keys(messages).length > 30)
   const title = 'Tell a player of another game something'
   t.match(messages['receive.tells.send'], { name: 'tells/send', title })
 })
 
-void t.test('answers to questions are the reply of the send operation', async (t) => {
+void t.test('describes the answers to ws.ask as the reply of the send operation', async (t) => {
   const { document } = await describe(t, (app) => app.get('/', {
     schema: {
       websocket: { send: Said, answer: Type.Object({ allow: Type.Boolean() }, { title: 'yes' }) }
@@ -46,7 +48,8 @@ void t.test('answers to questions are the reply of the send operation', async (t
   })
 })
 
-void t.test('a route has its address, handshake, messages, security and texts', async (t) => {
+/** Describes one route that uses most of the documented features. */
+async function describeRoom (t: Test) {
   const query = Type.Object({
     since: Type.Optional(Type.Integer()), limit: Type.Integer({ default: 5 }), nick: Type.String()
   })
@@ -77,21 +80,37 @@ void t.test('a route has its address, handshake, messages, security and texts', 
       oauth: { type: 'oauth2', flows: { clientCredentials: flow } }
     }
   })
+  return { document, channel: document.channels['v1.rooms.room']! }
+}
+
+void t.test("AsyncAPI's parser accepts a route with a handshake and security", async (t) => {
+  const { document } = await describeRoom(t)
   t.strictSame(await diagnose(document), [])
+})
+
+void t.test("describes the API's info, and a route's address, title and tags", async (t) => {
+  const { document, channel } = await describeRoom(t)
   t.match(document, {
     asyncapi: '3.1.0',
     info: { title: 'Rooms', version: '2.0.0', tags: [{ name: 'chat' }] }
   })
-  const { tags, parameters, bindings, ...channel } = document.channels['v1.rooms.room']!
   t.match(channel, { address: '/v1/rooms/{room}', title: 'A room', description: 'Talk.' })
-  t.strictSame(tags, [{ name: 'chat', description: 'All that talks' }])
+  t.strictSame(channel.tags, [{ name: 'chat', description: 'All that talks' }])
+})
+
+void t.test('describes path parameters, the query and the headers', async (t) => {
+  const { channel: { parameters, bindings } } = await describeRoom(t)
   t.match(parameters?.['room'], { description: 'its name', examples: ['lobby'] })
   t.match(parameters?.['room'], { 'x-schema': { type: 'string', minLength: 1 } })
   const { query: described, headers } = bindings.ws
   t.strictSame(described?.['required'], ['nick'], 'a property with a default is not required')
   t.strictSame(headers?.['required'], ['x-version', 'sec-websocket-protocol'])
   t.match(headers, { properties: { 'sec-websocket-protocol': { examples: ['chat.2', 'chat.1'] } } })
-  t.strictSame(Object.keys(channel.messages), ['receive.say', 'receive.leave', 'send.said'], 'no infos')
+})
+
+void t.test('describes each member of a union as a message of an operation', async (t) => {
+  const { document, channel } = await describeRoom(t)
+  t.strictSame(Object.keys(channel.messages), ['receive.say', 'receive.leave', 'send.said'])
   t.match(channel.messages['receive.say'], {
     name: 'say',
     title: 'Say it',
@@ -104,14 +123,23 @@ void t.test('a route has its address, handshake, messages, security and texts', 
     '#/channels/v1.rooms.room/messages/receive.leave'
   ])
   t.strictSame(document.operations['v1.rooms.room.send']?.action, 'send')
+})
+
+void t.test('lists the security schemes on the operations', async (t) => {
+  const { document } = await describeRoom(t)
   t.match(document.operations['v1.rooms.room.send']?.security, [
     { $ref: '#/components/securitySchemes/session' },
     { type: 'oauth2', scopes: ['talk'] }
   ])
+})
+
+void t.test('omits the info schema, which is internal to the server', async (t) => {
+  const { document } = await describeRoom(t)
   t.notMatch(JSON.stringify(document), 'secret')
 })
 
-void t.test('raw, typed and binary messages are described', async (t) => {
+/** Describes routes without schemas, with `typed()`, with a codec, and some that are omitted. */
+async function describeVariants (t: Test) {
   const codec: BinaryCodec = {
     opcode: 'binary', contentType: 'application/msgpack', decode: Object, encode: () => Buffer.of()
   }
@@ -130,21 +158,44 @@ void t.test('raw, typed and binary messages are described', async (t) => {
     app.get('/plain', { schema: { hide: true }, websocketHandler: {} })
     app.get('/http', () => ({}))
   })
-  t.strictSame(await diagnose(document), [])
-  t.strictSame(Object.keys(document.channels), ['raw', 'silent', 'typed', 'packed'])
+  return document
+}
+
+void t.test("AsyncAPI's parser accepts raw, typed and binary messages", async (t) => {
+  t.strictSame(await diagnose(await describeVariants(t)), [])
+})
+
+void t.test('omits hidden routes and HTTP routes', async (t) => {
+  const { channels } = await describeVariants(t)
+  t.strictSame(Object.keys(channels), ['raw', 'silent', 'typed', 'packed'])
+})
+
+void t.test('a route without schemas has a text and a binary message', async (t) => {
+  const document = await describeVariants(t)
   t.strictSame(Object.keys(document.channels['raw']!.messages), [
     'receive.text', 'receive.binary', 'send.text', 'send.binary'
   ])
+})
+
+void t.test('a route without handleIn has no receive operation', async (t) => {
+  const document = await describeVariants(t)
   const silent = Object.keys(document.operations).filter((key) => key.startsWith('silent'))
-  t.strictSame(silent, ['silent.send'], 'a route without handleIn has no receive operation')
-  const { typed: ofTyped, packed } = document.channels
+  t.strictSame(silent, ['silent.send'])
+})
+
+void t.test('a typed() schema is one message with any payload', async (t) => {
+  const { channels: { typed: ofTyped } } = await describeVariants(t)
   const contentType = 'application/json'
   t.match(ofTyped!.messages['receive.message'], { payload: {}, deprecated: true, contentType })
+})
+
+void t.test('a binary codec sets the content type and the opcode', async (t) => {
+  const { channels: { packed } } = await describeVariants(t)
   const binary = { contentType: 'application/msgpack', 'x-opcode': 'binary' }
   t.match(packed!.messages['receive.say'], binary)
 })
 
-void t.test('details for which AsyncAPI has no field are in texts and extensions', async (t) => {
+void t.test('uses descriptions and extensions for what AsyncAPI cannot express', async (t) => {
   const { document } = await describe(t, (app) => {
     const websocketHandler = {}
     app.get('/', {
@@ -175,7 +226,7 @@ void t.test('details for which AsyncAPI has no field are in texts and extensions
   t.match(channels[4]?.parameters?.['hour'], { description: 'Matches ^\\d{2}' })
 })
 
-void t.test('names of Object.prototype are names like others', async (t) => {
+void t.test('accepts routes and schemas named like members of Object.prototype', async (t) => {
   const { app } = buildApp(t)
   await app.register(websock)
   await app.register(asyncapi)
@@ -190,7 +241,7 @@ void t.test('names of Object.prototype are names like others', async (t) => {
   t.strictSame([Object.keys(channels), Object.keys(components.schemas)], [names, names])
 })
 
-void t.test('mistakes are errors at start', async (t) => {
+void t.test('rejects invalid options and undescribable routes at startup', async (t) => {
   const [OPTION, UNDESCRIBABLE] = ['INVALID_OPTION', 'UNDESCRIBABLE']
   const checked = { validatorCompiler: () => () => true, websocketHandler: { handleIn () {} } }
   for (const [schema, options, code, message] of [

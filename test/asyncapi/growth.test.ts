@@ -5,7 +5,7 @@ import { findInternals } from '../../src/server/plugin/plugin.ts'
 import { describe, exampleRoutes } from '../helpers/asyncapi.ts'
 import { buildApp } from '../helpers/server.ts'
 
-/** How often the schema of each route was read to describe this many routes. */
+/** Returns how often each route's schema is read to describe an app with this many routes. */
 async function readsPerRoute (t: any, routes: number): Promise<number> {
   let reads = 0
   await describe(t, (app) => {
@@ -22,13 +22,13 @@ async function readsPerRoute (t: any, routes: number): Promise<number> {
   return reads / routes
 }
 
-void t.test('schemas of the same name cost no more in a large document', async (t) => {
+void t.test('resolving name collisions takes linear time', async (t) => {
   const few = await readsPerRoute(t, 20)
   const many = await readsPerRoute(t, 400)
   t.ok(many <= few * 1.5, `${few} reads of each in 20 routes, ${many} in 400`)
 })
 
-void t.test('a channel costs no more on the page of a large document', async (t) => {
+void t.test('the page indexes a document in linear time', async (t) => {
   const { Model } = await import('../../src/asyncapi/page/model.mjs' as string)
   const readsPerChannel = (channels: number): number => {
     let reads = 0
@@ -48,7 +48,7 @@ void t.test('a channel costs no more on the page of a large document', async (t)
   t.equal(readsPerChannel(400), readsPerChannel(20))
 })
 
-void t.test('the document of the example is built in under 10 ms', async (t) => {
+void t.test("builds the example's document in under 10 ms of CPU time", async (t) => {
   const { app } = buildApp(t)
   await app.register(websock)
   await exampleRoutes(app)

@@ -1,4 +1,4 @@
-import t from 'tap'
+import t, { type Test } from 'tap'
 import type { Page } from 'playwright-core'
 import websock from '../../src/index.ts'
 import { asyncapi } from '../../src/asyncapi/index.ts'
@@ -9,7 +9,7 @@ import { buildApp, listen } from '../helpers/server.ts'
 
 const skip = skipWithout('chromium')
 
-/** One server for the tests that do not stop it. */
+/** The example server, shared by all tests. */
 let started: Promise<ExampleServer> | undefined
 const example = (): Promise<ExampleServer> => (started ??= startExample(t))
 const MARKUP =
@@ -20,7 +20,7 @@ async function connectConsole (page: Page): Promise<void> {
   await page.waitForSelector('.state[data-state=connected]')
 }
 
-async function say (page: Page, message: unknown): Promise<void> {
+async function sendMessage (page: Page, message: unknown): Promise<void> {
   const text = typeof message === 'string' ? message : JSON.stringify(message)
   await page.fill('.composer textarea', text)
   await page.press('.composer textarea', 'Control+Enter')
@@ -30,7 +30,7 @@ function received (page: Page, name: string): ReturnType<Page['locator']> {
   return page.locator(`.log [data-direction=down]:has(strong:text-is("${name}"))`)
 }
 
-void t.test('a whole chat works in the console', { skip, timeout: 120_000 }, async (t) => {
+void t.test('a chat works in the console', { skip, timeout: 120_000 }, async (t) => {
   const server = await example()
   const { page, problems } = await openPage(t, server.http('/docs'))
   await page.click('.card:has-text("/ws/chat/{room}")')
@@ -49,20 +49,41 @@ void t.test('a whole chat works in the console', { skip, timeout: 120_000 }, asy
   await received(page, 'said').locator('pre:has-text("<img")').waitFor()
   bob.close()
   await received(page, 'left').waitFor()
+  t.equal(await page.title(), 'The example server of fastify-websock', 'no markup was run')
+  t.strictSame(problems, [])
+})
 
+async function openChat (t: Test, nick: string): Promise<Page> {
+  const server = await example()
+  const { page } = await openPage(t, server.http('/docs#/channels/ws.chat.room'))
+  await page.fill('input[name=nick]', nick)
+  await page.fill('input[name=room]', 'lobby')
+  return page
+}
+
+void t.test('the editor validates as the user types', { skip, timeout: 120_000 }, async (t) => {
+  const page = await openChat(t, 'ann')
   await page.fill('.composer textarea', '{"event":"say","text":""}')
-  t.equal(await page.textContent('.verdict'), '/text is shorter than 1')
+  t.equal(await page.textContent('.verdict'), '/text must have a length of at least 1')
   t.equal(await page.textContent('.composer .primary'), 'Send anyway')
   await page.fill('.composer textarea', '{')
-  t.equal(await page.textContent('.verdict'), 'is not JSON')
-  await say(page, { event: 'say', text: 5 })
+  t.equal(await page.textContent('.verdict'), 'Invalid JSON')
+})
+
+void t.test('the log shows the close code', { skip, timeout: 120_000 }, async (t) => {
+  const page = await openChat(t, 'ann')
+  await connectConsole(page)
+  await sendMessage(page, { event: 'say', text: 5 })
   await page.waitForSelector('.log [data-direction=note] >> text=closed 1008 policy violation')
   await page.waitForSelector('.state[data-state=closed]')
-  await page.fill('input[name=nick]', 'x'.repeat(33))
+  t.equal(await page.textContent('.state'), 'disconnected')
+})
+
+void t.test('the log explains a rejected upgrade', { skip, timeout: 120_000 }, async (t) => {
+  const page = await openChat(t, 'x'.repeat(33))
   await page.click('form .primary')
-  await page.waitForSelector('.log [data-direction=note] >> text=The server refused the upgrade')
-  t.equal(await page.title(), 'The example server of fastify-websock')
-  t.strictSame(problems.filter((text) => !/WebSocket connection to .* failed/.test(text)), [])
+  await page.waitForSelector('.log [data-direction=note] >> text=The server rejected the upgrade')
+  t.equal(await page.textContent('.state'), 'disconnected')
 })
 
 void t.test('a Gossip login works in the console', { skip, timeout: 120_000 }, async (t) => {
@@ -75,7 +96,7 @@ void t.test('a Gossip login works in the console', { skip, timeout: 120_000 }, a
   await page.click('.composer .primary')
   await received(page, 'authenticate').locator('pre:has-text("success")').waitFor()
   await page.selectOption('.composer select', 'receive.channels.send')
-  t.equal(await page.textContent('.verdict'), 'matches the schema')
+  t.equal(await page.textContent('.verdict'), 'Valid')
   await page.click('.composer .primary')
   await received(page, 'channels/send').locator('pre:has-text("success")').waitFor()
   // The connection stays open while another page is shown.
@@ -89,14 +110,14 @@ void t.test('a Gossip login works in the console', { skip, timeout: 120_000 }, a
   t.strictSame(problems, [])
 })
 
-void t.test('raw channels take text and bytes', { skip, timeout: 120_000 }, async (t) => {
+void t.test('raw channels accept text and bytes', { skip, timeout: 120_000 }, async (t) => {
   const server = await example()
   const url = server.http('/docs#/channels/ws.connection_timer.name')
   const { page, problems } = await openPage(t, url)
   await page.fill('input[name=name]', '')
   t.equal(await page.textContent('.url'), server.ws('/ws/connection_timer'))
   await connectConsole(page)
-  await say(page, 'request_timer')
+  await sendMessage(page, 'request_timer')
   await received(page, 'text').locator('pre:has-text("Connected to /ws/connection_timer for ")')
     .waitFor()
   await page.goto(server.http('/docs#/channels/ws.echo/receive.binary'))
@@ -104,12 +125,12 @@ void t.test('raw channels take text and bytes', { skip, timeout: 120_000 }, asyn
   await connectConsole(page)
   await page.fill('.composer textarea', '00 f')
   t.match(await page.textContent('.verdict'), 'hexadecimal')
-  await say(page, '00 ff')
+  await sendMessage(page, '00 ff')
   await received(page, 'binary').locator('pre:text-is("00 ff")').waitFor()
   t.strictSame(problems, [])
 })
 
-void t.test('no text of a document becomes markup', { skip, timeout: 120_000 }, async (t) => {
+void t.test('renders no text as markup', { skip, timeout: 120_000 }, async (t) => {
   const { app } = buildApp(t, { fastify: { routerOptions: { maxParamLength: 500 } } })
   await app.register(websock)
   await app.register(asyncapi, {
@@ -169,7 +190,7 @@ void t.test('no text of a document becomes markup', { skip, timeout: 120_000 }, 
   t.strictSame(problems, [])
 })
 
-void t.test('the page works by keyboard, and on a phone', { skip, timeout: 120_000 }, async (t) => {
+void t.test('search works with the keyboard', { skip, timeout: 120_000 }, async (t) => {
   const server = await example()
   const { page, problems } = await openPage(t, server.http('/docs'))
   await page.waitForSelector('.card')
@@ -184,8 +205,13 @@ void t.test('the page works by keyboard, and on a phone', { skip, timeout: 120_0
   await page.waitForSelector('.message[open][data-key="receive.tells.send"]')
   t.match(page.url(), '#/channels/socket/receive.tells.send')
   await page.fill('#search', 'no such thing')
-  await page.waitForSelector('#results >> text=Nothing found.')
+  await page.waitForSelector('#results >> text=No results.')
+  t.strictSame(problems, [])
+})
 
+void t.test('the page fits a phone screen', { skip, timeout: 120_000 }, async (t) => {
+  const server = await example()
+  const { page, problems } = await openPage(t, server.http('/docs'))
   await page.setViewportSize({ width: 360, height: 640 })
   for (const hash of ['#/', '#/channels/socket/receive.tells.send', '#/channels/ws.chat.room']) {
     await page.goto(server.http(`/docs${hash}`))

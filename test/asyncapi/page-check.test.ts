@@ -4,7 +4,7 @@ import { Ajv } from 'ajv'
 
 const load = (name: string): Promise<any> => import(`../../src/asyncapi/page/${name}.mjs`)
 
-/** The functions of the page, and a model of a document with these definitions. */
+/** Loads the page's validator and sampler, and a model that resolves DEFINITIONS. */
 async function loadPage () {
   const { Model } = await load('model')
   const model = new Model({ components: { schemas: DEFINITIONS } })
@@ -49,7 +49,7 @@ const SCHEMAS: readonly object[] = [
   {}
 ]
 
-void t.test('check accepts and refuses the same values as Ajv', async (t) => {
+void t.test('check accepts and rejects the same values as Ajv', async (t) => {
   const { check, model } = await loadPage()
   const ajv = new Ajv({ strict: false, allErrors: true })
   const document = { components: { schemas: DEFINITIONS } }
@@ -92,7 +92,7 @@ void t.test('sample returns a value that matches the schema', async (t) => {
   }
 })
 
-void t.test('the console indents JSON like JSON.stringify, and keeps all digits', async (t) => {
+void t.test('the console indents JSON like JSON.stringify, without rounding numbers', async (t) => {
   const { indent } = await load('payload')
   fc.assert(fc.property(fc.jsonValue(), fc.constantFrom(0, 1), (value, space) =>
     t.equal(indent(JSON.stringify(value, null, space)), JSON.stringify(value, null, 2))))

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
-import t from 'tap'
+import t, { type Test } from 'tap'
 import websock from '../../src/index.ts'
 import { asyncapi } from '../../src/asyncapi/index.ts'
 import { describe } from '../helpers/asyncapi.ts'
@@ -16,7 +16,7 @@ async function fetchPage (app: App, url: string) {
   return { status, html, files }
 }
 
-void t.test('the page and its files are served, also below a prefix', async (t) => {
+void t.test('serves the page and its files under any prefix', async (t) => {
   for (const [routePrefix, parent, urls] of [
     ['/docs', '', ['/docs', '/docs/', '/docs?a=/', '/docs/?a']],
     ['/a/docs/', '/v1', ['/v1/a/docs', '/v1/a/docs/']],
@@ -41,36 +41,53 @@ void t.test('the page and its files are served, also below a prefix', async (t) 
   }
 })
 
-void t.test('each file has its type and is sent again only when it has changed', async (t) => {
-  const { app, document } = await describe(
-    t, (app) => { app.get('/ws', { websocketHandler: {} }) }, { routePrefix: '/docs' }
-  )
-  const types: Record<string, string> = {
-    '': 'text/html',
-    'style.css': 'text/css',
-    'main.mjs': 'text/javascript',
-    'icon.svg': 'image/svg+xml',
-    json: 'application/json',
-    yaml: 'application/yaml'
-  }
-  for (const [name, type] of Object.entries(types)) {
+const CONTENT_TYPES: Record<string, string> = {
+  '': 'text/html; charset=utf-8',
+  'style.css': 'text/css; charset=utf-8',
+  'main.mjs': 'text/javascript; charset=utf-8',
+  'icon.svg': 'image/svg+xml',
+  json: 'application/json; charset=utf-8',
+  yaml: 'application/yaml; charset=utf-8'
+}
+
+function serveDocs (t: Test) {
+  return describe(t, (app) => app.get('/ws', { websocketHandler: {} }), { routePrefix: '/docs' })
+}
+
+void t.test('serves each file with its content type', async (t) => {
+  const { app } = await serveDocs(t)
+  for (const [name, type] of Object.entries(CONTENT_TYPES)) {
     const { statusCode, headers } = await app.inject(`/docs/${name}`)
-    t.equal(statusCode, 200)
-    t.equal(headers['content-type'], name === 'icon.svg' ? type : `${type}; charset=utf-8`, name)
+    t.strictSame([statusCode, headers['content-type']], [200, type], name)
     t.match(headers, { 'cache-control': 'no-cache', 'x-content-type-options': 'nosniff' })
-    const ask = (tag: string) =>
-      app.inject({ url: `/docs/${name}`, headers: { 'if-none-match': tag } })
-    const again = await ask(`"other", W/${String(headers['etag'])}`)
-    t.strictSame([again.statusCode, again.body], [304, ''], name)
-    t.equal((await ask('"other"')).statusCode, 200)
   }
-  t.strictSame((await app.inject('/docs/json')).json(), document)
-  t.equal((await app.inject('/docs/yaml')).body, app.asyncapi({ yaml: true }))
-  t.equal((await app.inject('/docs/../package.json')).statusCode, 404)
-  t.strictSame(Object.keys(document.channels), ['ws'], 'the page itself is not in the document')
 })
 
-void t.test('the policy of the page allows its own files and servers only', async (t) => {
+void t.test('responds with 304 to a matching ETag', async (t) => {
+  const { app } = await serveDocs(t)
+  for (const name of Object.keys(CONTENT_TYPES)) {
+    const url = `/docs/${name}`
+    const { headers: { etag } } = await app.inject(url)
+    const revalidate = (tags: string) => app.inject({ url, headers: { 'if-none-match': tags } })
+    const unchanged = await revalidate(`"other", W/${String(etag)}`)
+    t.strictSame([unchanged.statusCode, unchanged.body], [304, ''], name)
+    t.equal((await revalidate('"other"')).statusCode, 200)
+  }
+})
+
+void t.test('serves the document as JSON and YAML, without the routes of the page', async (t) => {
+  const { app, document } = await serveDocs(t)
+  t.strictSame((await app.inject('/docs/json')).json(), document)
+  t.equal((await app.inject('/docs/yaml')).body, app.asyncapi({ yaml: true }))
+  t.strictSame(Object.keys(document.channels), ['ws'])
+})
+
+void t.test('serves no other files', async (t) => {
+  const { app } = await serveDocs(t)
+  t.equal((await app.inject('/docs/../package.json')).statusCode, 404)
+})
+
+void t.test('the Content-Security-Policy allows only the page and its servers', async (t) => {
   const { app } = await describe(t, () => {}, {
     routePrefix: '/docs',
     servers: {
@@ -89,9 +106,13 @@ void t.test('the policy of the page allows its own files and servers only', asyn
   t.notMatch(body, /<style|<script(?! type="module" src=)| style=| on\w+=/i, 'nothing is inline')
 })
 
-void t.test('the page has less than 30 kB, and turns no text into markup', async (t) => {
+void t.test('the page is smaller than 30 kB when gzipped', async (t) => {
   const files = readdirSync(FOLDER).map((name) => readFileSync(join(FOLDER, name)))
   t.ok(files.reduce((sum, file) => sum + gzipSync(file).length, 0) < 30_000)
+})
+
+void t.test('the page uses no API that parses markup, and no other host', async (t) => {
+  const files = readdirSync(FOLDER).map((name) => readFileSync(join(FOLDER, name)))
   for (const file of files) {
     t.notMatch(file.toString(), /innerHTML|outerHTML|insertAdjacentHTML|document\.write/)
     t.notMatch(file.toString(), /eval\(|new Function|DOMParser|createContextualFragment/)

@@ -29,7 +29,7 @@ async function payloadOf (t: any, receive: unknown, { route = {}, prepare, optio
   return { payload: message?.payload, schemas: document.components.schemas, document }
 }
 
-void t.test('recursive schemas become a component, however they refer to themselves', async (t) => {
+void t.test('every kind of recursive schema becomes a component', async (t) => {
   const kids = (ref: string): object => ({
     type: 'object', properties: { kids: { type: 'array', items: { $ref: ref } } }
   })
@@ -48,13 +48,14 @@ void t.test('recursive schemas become a component, however they refer to themsel
   }
 })
 
-void t.test('shared schemas become components once, with the names of refResolver', async (t) => {
-  const shared = {
-    $id: 'shared',
-    definitions: { text: { type: 'string', minLength: 1 } },
-    type: 'object',
-    properties: { text: { $ref: '#/definitions/text' } }
-  }
+const shared = {
+  $id: 'shared',
+  definitions: { text: { type: 'string', minLength: 1 } },
+  type: 'object',
+  properties: { text: { $ref: '#/definitions/text' } }
+}
+
+void t.test('each distinct shared schema becomes one component', async (t) => {
   const { document } = await describe(t, async (app) => {
     app.addSchema(shared)
     for (const url of ['/a', '/b']) {
@@ -82,10 +83,13 @@ void t.test('shared schemas become components once, with the names of refResolve
   })
   t.strictSame(await diagnose(document), [])
   const names = Object.keys(document.components.schemas).sort()
-  t.strictSame(names, ['own', 'own-2', 'shared', 'text'], 'schemas that differ by context have two names')
+  t.strictSame(names, ['own', 'own-2', 'shared', 'text'], '`own` differs between the contexts')
   const { query } = document.channels['a']!.bindings.ws
   const text = { $ref: '#/components/schemas/text' }
-  t.match(query, { type: 'object', properties: { text } }, 'the binding has the properties itself')
+  t.match(query, { type: 'object', properties: { text } }, 'the binding inlines the properties')
+})
+
+void t.test('refResolver names the components', async (t) => {
   const named = await payloadOf(t, { $ref: 'shared#' }, {
     prepare: (app) => app.addSchema(shared),
     options: {
@@ -97,7 +101,7 @@ void t.test('shared schemas become components once, with the names of refResolve
   t.strictSame(Object.keys(named.schemas), ['shared-0', 'part-1'])
 })
 
-void t.test('members of unions become messages, named by their field or title', async (t) => {
+void t.test('names the members of a union by their discriminator or title', async (t) => {
   const of = (event: object) => ({ type: 'object', properties: { event }, required: ['event'] })
   const tuple = (...items: object[]) =>
     ({ type: 'array', items, additionalItems: false, minItems: items.length })
@@ -127,7 +131,7 @@ void t.test('members of unions become messages, named by their field or title', 
   }
 })
 
-void t.test('keywords that draft 07 does not have are translated', async (t) => {
+void t.test('translates keywords that draft 07 does not have', async (t) => {
   const [string, number] = [{ type: 'string' }, { type: 'number' }]
   const ids = { schema: string, $id: number }
   const bigint = { a: true, b: false, n: { type: 'bigint' } }
@@ -162,7 +166,7 @@ void t.test('keywords that draft 07 does not have are translated', async (t) => 
   })
 })
 
-void t.test('zod: received messages have the input type, sent ones the output', async (t) => {
+void t.test('describes the wire side of zod schemas that have transforms', async (t) => {
   const receive = z.discriminatedUnion('event', [
     z.object({
       event: z.literal('at'),
@@ -197,13 +201,18 @@ void t.test('zod: received messages have the input type, sent ones the output', 
   t.match(typeOf('codec'), { properties: { n: { type: 'string' } } }, 'as with JSON')
 })
 
-void t.test('a schema that is no JSON Schema is refused; transform converts it', async (t) => {
-  class Odd {}
+/** A schema of an unknown library. */
+class Odd {}
+
+void t.test('rejects a schema that cannot be converted to JSON Schema', async (t) => {
   for (const schema of [new Odd(), Odd]) {
     await t.rejects(payloadOf(t, schema, UNCHECKED), {
       code: 'FST_WEBSOCK_UNDESCRIBABLE', message: /transform/
     })
   }
+})
+
+void t.test('transform can convert such a schema', async (t) => {
   const { payload } = await payloadOf(t, new Odd(), {
     ...UNCHECKED,
     options: {

@@ -8,15 +8,17 @@ const jsYaml = require('js-yaml') as { load: (text: string) => unknown }
 const seed = Number(process.env['FUZZ_SEED'] ?? Date.now())
 const numRuns = Number(process.env['FUZZ_RUNS'] ?? 1000)
 
-const ODD = [
+const TRICKY_STRINGS = [
   '', ' ', 'a ', ' a', 'null', 'True', 'no', '~', '1', '1e3', 'e1', '0x1', '.5', '-', '- a', '? a',
   'a: b', 'a #b', '#a', '&a', '*a', '!a', '|', '>', '%', '@a', '`a`', '"', "'", '{a}', '[a]',
   'a\nb', 'a\n', '\na', 'a\n\n  b\n c', 'a\r\nb', 'a\tb\nc', '\u0085', '\u2028', '\uFEFF', '\u0000',
   '\uD800', '😀', '2026-01-31', '<<', '=', '---', '...', 'a\n---\nb', 'x'.repeat(2000), 'y\n'
 ]
 
-void t.test('YAML parsers read the same value, by both versions of the language', async (t) => {
-  const text = fc.oneof(fc.constantFrom(...ODD), fc.string({ unit: 'binary' }), fc.string())
+void t.test('parsers of YAML 1.1 and 1.2 read back the same value', async (t) => {
+  const text = fc.oneof(
+    fc.constantFrom(...TRICKY_STRINGS), fc.string({ unit: 'binary' }), fc.string()
+  )
   const json = fc.letrec((tie) => ({
     value: fc.oneof(
       { maxDepth: 4, depthSize: 'small' },
@@ -33,7 +35,7 @@ void t.test('YAML parsers read the same value, by both versions of the language'
   })).value
   fc.assert(fc.property(json, (value) => {
     const yaml = toYaml(value)
-    // YAML has no surrogates without their other half.
+    // YAML cannot represent unpaired surrogates.
     const wanted = JSON.stringify(value).replace(/\\ud[89a-f]../g, '\ufffd')
     for (const version of ['1.1', '1.2'] as const) {
       const options = { strict: true, uniqueKeys: true, version }
@@ -43,13 +45,16 @@ void t.test('YAML parsers read the same value, by both versions of the language'
   }), { seed, numRuns })
 })
 
-void t.test('libyaml reads it: no escaped surrogates, and a point in each exponent', async (t) => {
+void t.test('avoids escaped surrogates, which libyaml rejects', async (t) => {
   t.equal(toYaml({ '😀': '𝒳: 😭', text: 'a\n😀' }), '"😀": "𝒳: 😭"\ntext: |-\n  a\n  😀\n')
   t.equal(toYaml(['\ud800', 'a\n\udc00']), '- "\ufffd"\n- |-\n  a\n  \ufffd\n')
+})
+
+void t.test('writes a decimal point before an exponent, for YAML 1.1', async (t) => {
   t.equal(toYaml([1e-7, -2e21, 1.5e-7]), '- 1.0e-7\n- -2.0e+21\n- 1.5e-7\n')
 })
 
-void t.test('the text is indented, and quoted only where needed', async (t) => {
+void t.test('uses block style, and quotes only where needed', async (t) => {
   const list = [{ b: 1, c: [] }, [true, 'yes'], {}]
   const value = { a: '/ws/{room}', list, text: 'one\n\ntwo', none: undefined }
   t.equal(toYaml(value), `a: /ws/{room}

@@ -3,20 +3,20 @@ import { disclosure, h, hashOf, inline, prose } from './dom.mjs'
 import { sample } from './sample.mjs'
 import { showSchema } from './schema.mjs'
 
-/** Shows the description of a channel, and its console. */
+/** Renders a channel's description and its console. On narrow screens they are two tabs. */
 export function channelView (channel, model) {
-  const terminal = new Console(channel, model)
+  const channelConsole = new Console(channel, model)
   const select = (name) => { view.dataset.tab = name }
   const tab = (name, text) =>
     h('button', { type: 'button', 'data-for': name, click: () => select(name) }, text)
   const tryIt = (key) => {
     select('console')
-    terminal.choose(key)
+    channelConsole.choose(key)
   }
   const show = (message) => messageView(message, channel, model, tryIt)
   const { address, title, tags, description, receive, send } = channel
   const view = h('article.channel', { 'data-tab': 'about' },
-    h('div.tabs', { role: 'group', 'aria-label': 'What is shown' },
+    h('div.tabs', { role: 'group', 'aria-label': 'View' },
       tab('about', 'Description'),
       tab('console', 'Console')),
     h('div.about-channel',
@@ -26,18 +26,19 @@ export function channelView (channel, model) {
       prose(description),
       handshake(channel, model),
       h('section',
-        h('h2', 'The client sends'),
+        h('h2', 'Client to server'),
         receive.map(show),
-        receive.length === 0 && h('p.quiet', 'Nothing: the server takes no messages here.')),
+        receive.length === 0 && h('p.quiet', 'This route accepts no messages.')),
       h('section',
-        h('h2', 'The server sends'),
+        h('h2', 'Server to client'),
         send.map(show),
-        send.length === 0 && h('p.quiet', 'Nothing.'))),
-    terminal.element)
+        send.length === 0 && h('p.quiet', 'This route sends no messages.'))),
+    channelConsole.element)
   return view
 }
 
-function handshake ({ parameters = {}, bindings: { ws }, security, note }, model) {
+/** Renders the path parameters, query, headers and security of the upgrade request. */
+function handshake ({ parameters = {}, bindings: { ws }, security, securityNote }, model) {
   const path = {
     properties: Object.fromEntries(Object.entries(parameters).map(([name, parameter]) =>
       [name, { type: 'string', ...parameter['x-schema'], description: parameter.description }])),
@@ -49,7 +50,7 @@ function handshake ({ parameters = {}, bindings: { ws }, security, note }, model
         h('section', h('h2', title), showSchema(schema, model))),
     security.length > 0 && h('section',
       h('h2', 'Security'),
-      prose(note),
+      prose(securityNote),
       h('ul.plain', security.map(({ name, type, description, scopes, ...more }) =>
         h('li',
           h('strong', name ?? type),
@@ -72,16 +73,16 @@ function messageView (message, channel, model, tryIt) {
   return view
 }
 
-function messageContent ({ description, contentType, payload, examples, ...more }, model, actions) {
+function messageContent ({ description, contentType, payload, examples, ...rest }, model, actions) {
   const isJson = /json/.test(contentType)
   const shown = examples ?? (isJson ? [{ payload: sample(payload, model) }] : [])
   return h('div',
     actions,
     prose(description),
-    h('p.quiet', contentType, more['x-opcode'] === 'binary' && ', binary frames'),
+    h('p.quiet', contentType, rest['x-opcode'] === 'binary' && ', binary frames'),
     showSchema(payload, model),
     shown.map((example) => h('figure',
-      h('figcaption', examples ? 'Example' : 'Made from the schema'),
+      h('figcaption', examples ? 'Example' : 'Generated example'),
       h('pre', isJson || typeof example.payload !== 'string'
         ? JSON.stringify(example.payload, null, 2)
         : example.payload))))

@@ -1,118 +1,124 @@
 import { isObject } from './model.mjs'
 
-/** Deeper nested values are not checked. The server checks them. */
+/** Values nested deeper than this are left to the server's validation. */
 const MAX_DEPTH = 64
 
 /**
- * Returns the problems of a value, such as `/text is shorter than 1`. Empty when it matches.
- * Supports the usual keywords of draft 07 except formats. The server validates in any case.
+ * Validates a value, and returns its problems, such as `/count must be at least 1`.
+ * Supports the common keywords of draft 07, except `format`. The result is only a hint for the
+ * user, because the server validates every message itself.
  */
 export function check (schema, value, model, path = '', depth = 0) {
   if (schema === true || depth > MAX_DEPTH) return []
   const at = path || 'the message'
   if (schema === false) return [`${at} is not allowed`]
-  const find = (part, item = value) => check(part, item, model, path, depth + 1)
-  if (typeof schema.$ref === 'string') return find(model.resolve(schema))
+  const problemsOf = (part, item = value) => check(part, item, model, path, depth + 1)
+  if (typeof schema.$ref === 'string') return problemsOf(model.resolve(schema))
   const types = [schema.type].flat().filter((type) => type !== undefined)
   if (types.length > 0 && !types.some((type) => isOfType(value, type))) {
-    return [`${at} is not ${types.join(' or ')}`]
+    return [`${at} must be ${types.join(' or ')}`]
   }
   const problems = []
   const add = (found) => { problems.push(...found) }
-  const say = (text) => add([`${at} ${text}`])
-  const inner = (part, item, key) => add(check(part, item, model, `${path}/${key}`, depth + 1))
+  const report = (text) => add([`${at} ${text}`])
+  const checkChild = (part, item, key) =>
+    add(check(part, item, model, `${path}/${key}`, depth + 1))
   if ('const' in schema && !equal(value, schema.const)) {
-    say(`is not ${JSON.stringify(schema.const)}`)
+    report(`must be ${JSON.stringify(schema.const)}`)
   }
   if (Array.isArray(schema.enum) && !schema.enum.some((item) => equal(value, item))) {
-    say(`is none of ${schema.enum.map((item) => JSON.stringify(item)).join(', ')}`)
+    report(`must be one of ${schema.enum.map((item) => JSON.stringify(item)).join(', ')}`)
   }
-  if (typeof value === 'string') checkText(schema, value, say)
-  else if (typeof value === 'number') checkNumber(schema, value, say)
-  else if (Array.isArray(value)) checkList(schema, value, say, inner, find)
-  else if (isObject(value)) checkObject(schema, value, say, inner, find)
-  checkCombinations(schema, say, add, find)
+  if (typeof value === 'string') checkString(schema, value, report)
+  else if (typeof value === 'number') checkNumber(schema, value, report)
+  else if (Array.isArray(value)) checkArray(schema, value, report, checkChild, problemsOf)
+  else if (isObject(value)) checkObject(schema, value, report, checkChild, problemsOf)
+  checkCombinations(schema, report, add, problemsOf)
   return problems
 }
 
-function checkText (schema, text, say) {
+function checkString (schema, text, report) {
   const length = [...text].length
-  if (length < schema.minLength) say(`is shorter than ${schema.minLength}`)
-  if (length > schema.maxLength) say(`is longer than ${schema.maxLength}`)
+  if (length < schema.minLength) report(`must have a length of at least ${schema.minLength}`)
+  if (length > schema.maxLength) report(`must have a length of at most ${schema.maxLength}`)
   if (typeof schema.pattern === 'string' && !matchesPattern(schema.pattern, text)) {
-    say(`does not match ${schema.pattern}`)
+    report(`must match ${schema.pattern}`)
   }
 }
 
-function checkNumber (schema, number, say) {
-  if (number < schema.minimum) say(`is less than ${schema.minimum}`)
-  if (number > schema.maximum) say(`is more than ${schema.maximum}`)
-  if (number <= schema.exclusiveMinimum) say(`is not more than ${schema.exclusiveMinimum}`)
-  if (number >= schema.exclusiveMaximum) say(`is not less than ${schema.exclusiveMaximum}`)
+function checkNumber (schema, number, report) {
+  if (number < schema.minimum) report(`must be at least ${schema.minimum}`)
+  if (number > schema.maximum) report(`must be at most ${schema.maximum}`)
+  if (number <= schema.exclusiveMinimum) report(`must be > ${schema.exclusiveMinimum}`)
+  if (number >= schema.exclusiveMaximum) report(`must be < ${schema.exclusiveMaximum}`)
   if (schema.multipleOf > 0 && !Number.isInteger(number / schema.multipleOf)) {
-    say(`is not a multiple of ${schema.multipleOf}`)
+    report(`must be a multiple of ${schema.multipleOf}`)
   }
 }
 
-function checkList (schema, list, say, inner, find) {
+function checkArray (schema, list, report, checkChild, problemsOf) {
   const { minItems, maxItems, uniqueItems, items, additionalItems, contains } = schema
-  if (list.length < minItems) say(`has fewer than ${minItems} items`)
-  if (list.length > maxItems) say(`has more than ${maxItems} items`)
-  const isDouble = (item, i) => list.slice(0, i).some((other) => equal(item, other))
-  if (uniqueItems === true && list.some(isDouble)) say('has equal items')
+  if (list.length < minItems) report(`must have at least ${minItems} items`)
+  if (list.length > maxItems) report(`must have at most ${maxItems} items`)
+  const isDuplicate = (item, i) => list.slice(0, i).some((other) => equal(item, other))
+  if (uniqueItems === true && list.some(isDuplicate)) report('has duplicate items')
   list.forEach((item, i) => {
-    const wanted = Array.isArray(items) ? items[i] ?? additionalItems : items
-    if (wanted !== undefined) inner(wanted, item, i)
+    const expected = Array.isArray(items) ? items[i] ?? additionalItems : items
+    if (expected !== undefined) checkChild(expected, item, i)
   })
-  if (contains !== undefined && list.every((item) => find(contains, item).length > 0)) {
-    say('has no item that matches `contains`')
+  if (contains !== undefined && list.every((item) => problemsOf(contains, item).length > 0)) {
+    report('has no item that matches `contains`')
   }
 }
 
-function checkObject (schema, object, say, inner, find) {
+function checkObject (schema, object, report, checkChild, problemsOf) {
   const { properties = {}, patternProperties = {}, additionalProperties, propertyNames } = schema
   const { required = [], dependencies = {}, minProperties, maxProperties } = schema
   const keys = Object.keys(object)
-  const lacks = (key) => !Object.hasOwn(object, key)
-  for (const key of required.filter(lacks)) say(`lacks ${key}`)
-  if (keys.length < minProperties) say(`has fewer than ${minProperties} fields`)
-  if (keys.length > maxProperties) say(`has more than ${maxProperties} fields`)
+  const isMissing = (key) => !Object.hasOwn(object, key)
+  for (const key of required.filter(isMissing)) report(`must have the property ${key}`)
+  if (keys.length < minProperties) report(`must have at least ${minProperties} properties`)
+  if (keys.length > maxProperties) report(`must have at most ${maxProperties} properties`)
   for (const key of keys) {
-    const wanted = Object.entries(patternProperties)
+    const expected = Object.entries(patternProperties)
       .filter(([pattern]) => matchesPattern(pattern, key))
       .map(([, property]) => property)
-    if (Object.hasOwn(properties, key)) wanted.push(properties[key])
-    if (wanted.length === 0) wanted.push(additionalProperties ?? true)
-    for (const property of wanted) inner(property, object[key], key)
-    if (propertyNames !== undefined && find(propertyNames, key).length > 0) {
-      say(`may not have the field ${key}`)
+    if (Object.hasOwn(properties, key)) expected.push(properties[key])
+    if (expected.length === 0) expected.push(additionalProperties ?? true)
+    for (const property of expected) checkChild(property, object[key], key)
+    if (propertyNames !== undefined && problemsOf(propertyNames, key).length > 0) {
+      report(`must not have the property ${key}`)
     }
   }
-  for (const [key, wanted] of Object.entries(dependencies)) {
-    if (lacks(key)) continue
-    if (Array.isArray(wanted)) {
-      for (const other of wanted.filter(lacks)) say(`lacks ${other} beside ${key}`)
-    } else if (find(wanted).length > 0) say(`does not match the schema that ${key} requires`)
+  for (const [key, expected] of Object.entries(dependencies)) {
+    if (isMissing(key)) continue
+    if (Array.isArray(expected)) {
+      for (const other of expected.filter(isMissing)) report(`must have ${other} if it has ${key}`)
+    } else if (problemsOf(expected).length > 0) {
+      report(`does not match the schema that ${key} requires`)
+    }
   }
 }
 
-function checkCombinations (schema, say, add, find) {
-  for (const part of schema.allOf ?? []) add(find(part))
-  for (const kinds of [schema.anyOf, schema.oneOf].filter(Array.isArray)) {
-    const found = kinds.map((kind) => find(kind))
+function checkCombinations (schema, report, add, problemsOf) {
+  for (const part of schema.allOf ?? []) add(problemsOf(part))
+  for (const alternatives of [schema.anyOf, schema.oneOf].filter(Array.isArray)) {
+    const found = alternatives.map((member) => problemsOf(member))
     const matching = found.filter((problems) => problems.length === 0).length
-    if (matching > 1 && kinds === schema.oneOf) say('matches more than one alternative')
+    if (matching > 1 && alternatives === schema.oneOf) report('matches several alternatives')
     if (matching > 0) continue
-    // The problems of the closest alternative, if there is exactly one.
+    // Report the problems of the closest alternative, unless there is a tie.
     const fewest = Math.min(...found.map((problems) => problems.length))
     const nearest = found.filter((problems) => problems.length === fewest)
     if (nearest.length === 1) add(nearest[0])
-    else say('matches no alternative')
+    else report('matches no alternative')
   }
-  if (schema.not !== undefined && find(schema.not).length === 0) say('matches a forbidden schema')
+  if (schema.not !== undefined && problemsOf(schema.not).length === 0) {
+    report('matches a forbidden schema')
+  }
   if (schema.if !== undefined) {
-    const branch = find(schema.if).length === 0 ? schema.then : schema.else
-    if (branch !== undefined) add(find(branch))
+    const branch = problemsOf(schema.if).length === 0 ? schema.then : schema.else
+    if (branch !== undefined) add(problemsOf(branch))
   }
 }
 
@@ -129,7 +135,7 @@ function isOfType (value, type) {
   }
 }
 
-/** A pattern that the browser cannot compile matches every text. */
+/** A pattern that this browser cannot compile accepts every string, and the server decides. */
 function matchesPattern (pattern, text) {
   try {
     return new RegExp(pattern, 'u').test(text)

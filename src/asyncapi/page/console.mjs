@@ -20,9 +20,9 @@ const CLOSE_CODES = {
   1013: 'try again later'
 }
 
-/** The text for each state of the connection, and that of the button that changes it. */
+/** For each connection state, its label and the label of the button that changes it. */
 const STATES = {
-  closed: ['not connected', 'Connect'],
+  closed: ['disconnected', 'Connect'],
   connecting: ['connecting', 'Cancel'],
   connected: ['connected', 'Disconnect']
 }
@@ -35,7 +35,7 @@ export class Console {
   #socket
   #log = new Log()
   #state = h('output.state')
-  #connect = h('button.primary', { type: 'submit' })
+  #connectButton = h('button.primary', { type: 'submit' })
   #picker = h('select', { 'aria-label': 'Message to send', change: () => this.#fill(0) })
   #editor = h('textarea', {
     'aria-label': 'Message',
@@ -43,23 +43,23 @@ export class Console {
     spellcheck: 'false',
     autocomplete: 'off',
     autocapitalize: 'off',
-    input: () => this.#verify(),
+    input: () => this.#validate(),
     keydown: (event) => {
       if (event.key !== 'Enter' || !(event.ctrlKey || event.metaKey)) return
       event.preventDefault()
-      this.#transmit()
+      this.#sendMessage()
     }
   })
 
   #verdict = h('p.verdict', { 'aria-live': 'polite' })
-  #send = h('button.primary', {
+  #sendButton = h('button.primary', {
     type: 'button',
     title: 'Ctrl + Enter',
-    click: () => this.#transmit()
+    click: () => this.#sendMessage()
   })
 
-  /** The number of the example that fills the editor next. */
-  #next = 0
+  /** The index of the example that the reset button puts into the editor. */
+  #nextExample = 0
 
   constructor (channel, model) {
     this.#channel = channel
@@ -72,23 +72,23 @@ export class Console {
       if (this.#socket === undefined) this.#open()
       else this.#socket.close(1000)
     }
-    const fill = () => this.#fill(this.#next)
+    const fill = () => this.#fill(this.#nextExample)
     this.element = h('section.console', { 'aria-label': 'Console' },
       h('h2', 'Console', this.#state),
-      h('form', { submit: toggle }, this.#form.element, this.#connect),
+      h('form', { submit: toggle }, this.#form.element, this.#connectButton),
       channel.receive.length > 0 && h('div.composer',
         h('div.actions',
           this.#picker,
-          h('button', { type: 'button', click: fill }, 'Fill in again')),
+          h('button', { type: 'button', click: fill }, 'Reset')),
         this.#editor,
         this.#verdict,
-        this.#send),
+        this.#sendButton),
       this.#log.element)
     this.#setState('closed')
     if (channel.receive.length > 0) this.#fill(0)
   }
 
-  /** Puts a message into the editor. */
+  /** Selects a message by its key, and puts its example into the editor. */
   choose (key) {
     this.#picker.value = key
     this.#fill(0)
@@ -103,7 +103,7 @@ export class Console {
     try {
       socket = new WebSocket(url, protocols)
     } catch (error) {
-      this.#note('cannot connect', error.message)
+      this.#note('connection failed', error.message)
       return
     }
     socket.binaryType = 'arraybuffer'
@@ -118,9 +118,8 @@ export class Console {
       if (this.#state.dataset.state === 'connected') {
         this.#note(`closed ${code} ${CLOSE_CODES[code] ?? ''}`.trim(), reason || undefined)
       } else {
-        this.#note('not connected', 'The server refused the upgrade, or cannot be reached. ' +
-          'Browsers do not say why: look at the parameters, the query and the security of the ' +
-          'channel.')
+        this.#note('connection failed', 'The server rejected the upgrade or is unreachable. ' +
+          'Browsers hide the reason: check the path parameters, the query and your credentials.')
       }
       this.#socket = undefined
       this.#setState('closed')
@@ -131,8 +130,8 @@ export class Console {
     const [text, action] = STATES[state]
     this.#state.dataset.state = state
     this.#state.textContent = text
-    this.#connect.textContent = action
-    this.#send.disabled = state !== 'connected'
+    this.#connectButton.textContent = action
+    this.#sendButton.disabled = state !== 'connected'
     this.#form.element.disabled = state !== 'closed'
   }
 
@@ -149,7 +148,7 @@ export class Console {
       return {
         ...describe(data),
         name: found?.name ?? (typeof data === 'string' ? 'text' : 'binary'),
-        warning: known.length > 0 && found === undefined && 'matches no message of the document'
+        warning: known.length > 0 && found === undefined && 'Does not match any documented message'
       }
     })
   }
@@ -161,38 +160,38 @@ export class Console {
   }
 
   /** Fills the editor with an example, or with a sample of the schema. */
-  #fill (number) {
+  #fill (index) {
     const message = this.#message
-    const made = () => isJson(message) ? sample(message.payload, this.#model) : ''
-    const examples = message.examples ?? [{ payload: made() }]
-    const { payload } = examples[number % examples.length]
-    this.#next = number + 1
+    const generate = () => isJson(message) ? sample(message.payload, this.#model) : ''
+    const examples = message.examples ?? [{ payload: generate() }]
+    const { payload } = examples[index % examples.length]
+    this.#nextExample = index + 1
     this.#editor.value = isJson(message) ? JSON.stringify(payload, null, 2) : String(payload)
-    this.#editor.placeholder = isBinary(message) ? 'bytes as hexadecimal digits: 00 ff' : ''
-    this.#verify()
+    this.#editor.placeholder = isBinary(message) ? 'Hexadecimal bytes, such as 00 ff' : ''
+    this.#validate()
   }
 
-  #verify () {
-    const problem = this.#problem()
-    this.#verdict.textContent = problem ?? 'matches the schema'
+  #validate () {
+    const problem = this.#findProblem()
+    this.#verdict.textContent = problem ?? 'Valid'
     this.#verdict.dataset.valid = String(problem === undefined)
     this.#editor.setAttribute('aria-invalid', String(problem !== undefined))
-    this.#send.textContent = problem === undefined ? 'Send' : 'Send anyway'
+    this.#sendButton.textContent = problem === undefined ? 'Send' : 'Send anyway'
   }
 
-  #problem () {
+  #findProblem () {
     const message = this.#message
     const text = this.#editor.value
     if (isBinary(message)) {
-      return parseBytes(text) ? undefined : 'is not an even number of hexadecimal digits'
+      return parseBytes(text) ? undefined : 'Enter an even number of hexadecimal digits'
     }
     const parsed = isJson(message) ? parse(text) : { value: text }
-    if (parsed === undefined) return 'is not JSON'
+    if (parsed === undefined) return 'Invalid JSON'
     const problems = check(message.payload, parsed.value, this.#model)
     return problems.length === 0 ? undefined : problems.slice(0, 3).join('; ')
   }
 
-  #transmit () {
+  #sendMessage () {
     if (this.#socket?.readyState !== WebSocket.OPEN) return
     const { name } = this.#message
     const text = this.#editor.value

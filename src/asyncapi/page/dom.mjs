@@ -1,6 +1,6 @@
 /**
- * Creates an element: `h('a.link', { href: '#/' }, 'text', child)`. An object has attributes, and
- * its functions become listeners. Strings become text, never markup.
+ * Creates an element: `h('a.link', { href: '#/' }, 'text', child)`. A plain object sets
+ * attributes, and its functions become event listeners. Strings become text nodes, never markup.
  */
 export function h (name, ...parts) {
   const [tag, ...classes] = name.split('.')
@@ -23,8 +23,8 @@ function setAttributes (element, attributes) {
 }
 
 /**
- * A `details` element whose content is created when it is first opened: a document may have
- * hundreds of messages, and schemas that contain themselves.
+ * Creates a `details` element that renders its content when it is first opened, because a document
+ * can have hundreds of messages, and recursive schemas.
  */
 export function disclosure (name, summary, createContent) {
   const details = h(name, h('summary', summary))
@@ -32,26 +32,27 @@ export function disclosure (name, summary, createContent) {
   return details
 }
 
-/** The paragraphs of a description. Text between backticks is code. */
+/** Renders a description as paragraphs. The only Markdown it supports is inline code. */
 export function prose (text) {
   const paragraphs = typeof text === 'string' ? text.trim().split(/\n\s*\n/) : []
   return paragraphs.filter(Boolean).map((paragraph) => h('p', inline(paragraph)))
 }
 
+/** Renders one line, with the text between backticks as code. */
 export function inline (text) {
   return text
     .split(/(`[^`\n]+`)/)
     .map((part) => (/^`.+`$/.test(part) ? h('code', part.slice(1, -1)) : part))
 }
 
-/** A link for an http or https URL, otherwise text. */
-export function outside (text, url) {
+/** Links only to http and https URLs, because a `javascript:` URL would run code. */
+export function externalLink (text, url) {
   return /^https?:\/\//i.test(url)
     ? h('a', { href: url, rel: 'noreferrer noopener' }, text ?? url)
     : h('span', text ?? url)
 }
 
-/** The hash that shows a channel, a message or a schema. Keys of the document need no escaping. */
+/** Returns the URL hash of a channel, message or schema. The document's keys need no escaping. */
 export function hashOf (...path) {
   return `#/${path.join('/')}`
 }

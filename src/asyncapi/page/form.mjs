@@ -4,8 +4,8 @@ import { sample } from './sample.mjs'
 import { constraintsOf } from './schema.mjs'
 
 /**
- * Creates the fields of a handshake: server, path, query, subprotocol. `read` returns the arguments
- * of `new WebSocket`.
+ * Creates the handshake form: server, path, query and subprotocol. `read` returns the arguments for
+ * `new WebSocket`.
  */
 export function createForm (channel, model) {
   const { address, parameters = {}, security, bindings: { ws } } = channel
@@ -18,7 +18,7 @@ export function createForm (channel, model) {
     const isRequired = !parameter['x-optional'] && !parameter['x-wildcard']
     return { name, ...parameter, field: createField(name, schema, isRequired, schema.default) }
   })
-  const pairs = [
+  const queryFields = [
     ...Object.entries(query.properties ?? {}).map(([name, property]) => {
       const schema = model.resolve(property)
       const isRequired = query.required?.includes(name) === true
@@ -30,36 +30,38 @@ export function createForm (channel, model) {
       .map(({ name }) => [name, createField(name, {}, false)])
   ]
   const protocols = headers.properties?.['sec-websocket-protocol']?.examples ?? []
-  const mustAgree = headers.required?.includes('sec-websocket-protocol') === true
-  const subprotocol = createField('subprotocol', { enum: protocols }, mustAgree)
-  const shown = h('code.url', { 'aria-live': 'polite' })
+  const isProtocolRequired = headers.required?.includes('sec-websocket-protocol') === true
+  const subprotocol = createField('subprotocol', { enum: protocols }, isProtocolRequired)
+  const urlPreview = h('code.url', { 'aria-live': 'polite' })
   const read = () => {
-    const values = pairs.flatMap(([name, { read }]) => read().map((value) => [name, value]))
+    const values = queryFields
+      .flatMap(([name, { read }]) => read().map((value) => [name, value]))
     const search = new URLSearchParams(values).toString().replaceAll('+', '%20')
-    const url = `${server.read()}${path.reduce(fillIn, address) || '/'}${search && `?${search}`}`
+    const pathname = path.reduce(substitute, address) || '/'
+    const url = `${server.read()}${pathname}${search && `?${search}`}`
     return { url, protocols: subprotocol.read() }
   }
-  const showUrl = () => { shown.textContent = read().url }
+  const showUrl = () => { urlPreview.textContent = read().url }
   const element = h('fieldset.fields', { input: showUrl },
     servers.length > 1 && server.element,
     path.map(({ field }) => field.element),
-    pairs.map(([, field]) => field.element),
+    queryFields.map(([, field]) => field.element),
     protocols.length > 0 && subprotocol.element,
-    unsettable(headers, security),
-    shown)
+    headerNotice(headers, security),
+    urlPreview)
   showUrl()
   return { element, read }
 }
 
-/** Replaces a parameter of an address by the value of its field. */
-function fillIn (address, { name, field, ...parameter }) {
+/** Substitutes a field's value for its parameter in an address. */
+function substitute (address, { name, field, ...parameter }) {
   const value = encodeURIComponent(field.read())
   if (value === '' && parameter['x-optional']) return address.replace(`/{${name}}`, '')
   return address.replace(`{${name}}`, () =>
     parameter['x-wildcard'] ? value.replaceAll('%2F', '/') : value)
 }
 
-/** The URLs of this server and of the document's servers that have the channel. */
+/** Returns the URLs of this app and of the document's servers that have the channel. */
 function serversOf (channel, model) {
   const names = channel.servers?.map(nameOf)
   const others = Object.entries(model.document.servers ?? {})
@@ -67,14 +69,14 @@ function serversOf (channel, model) {
       /^wss?$/.test(protocol) && !host.includes('{') && names?.includes(name) !== false)
     .map(([, { protocol, host, pathname = '' }]) =>
       `${protocol}://${host}${pathname.replace(/\/$/, '')}`)
-  return [...new Set([here(), ...others])]
+  return [...new Set([ownUrl(), ...others])]
 }
 
 /**
- * The URL of this server. A proxy may serve it below a path: the part of the page's path before its
- * prefix.
+ * Returns the WebSocket URL of this app. If a proxy serves it under a path, that path is whatever
+ * precedes the plugin's prefix in the page's URL.
  */
-function here () {
+function ownUrl () {
   const { prefix } = document.body.dataset
   const path = location.pathname.replace(/\/$/, '')
   const before = path.endsWith(prefix) ? path.slice(0, path.length - prefix.length) : ''
@@ -82,12 +84,12 @@ function here () {
 }
 
 /**
- * Creates an input, or a choice when the schema lists its values. `read` returns the values: none
- * for an empty field, several for a list.
+ * Creates an input, or a select if the schema lists its values. `read` returns an array, which is
+ * empty for an empty field and can have several values for an array schema.
  */
 function createField (name, schema, required, initial = schema.examples?.[0] ?? '') {
   const isList = [schema.type].flat().includes('array')
-  const hints = [isList && 'several by commas', constraintsOf(schema)]
+  const hints = [isList && 'comma-separated', constraintsOf(schema)]
   const choices =
     schema.enum ??
     ('const' in schema ? [schema.const] : schema.type === 'boolean' ? [true, false] : [])
@@ -113,8 +115,8 @@ function createField (name, schema, required, initial = schema.examples?.[0] ?? 
   return { element, read }
 }
 
-/** Names the headers that the page cannot set. A browser sends only cookies and the subprotocol. */
-function unsettable ({ properties = {} }, security) {
+/** Lists the headers that the console cannot set. Browsers send only cookies and subprotocols. */
+function headerNotice ({ properties = {} }, security) {
   const names = new Set([
     ...Object.keys(properties),
     ...security.filter(({ type }) => type === 'http').map(() => 'authorization'),
@@ -122,5 +124,6 @@ function unsettable ({ properties = {} }, security) {
   ])
   names.delete('sec-websocket-protocol')
   names.delete('cookie')
-  return names.size > 0 && h('p.quiet', `A page cannot send headers: ${[...names].join(', ')}.`)
+  return names.size > 0 &&
+    h('p.quiet', `Browsers cannot set these headers: ${[...names].join(', ')}.`)
 }

@@ -6,13 +6,13 @@ const MAX_TEXT = 20_000
 const ARROWS = { up: ['↑', 'sent'], down: ['↓', 'received'], note: ['•', 'connection'] }
 
 /**
- * The messages and events of a connection, newest last. Keeps the last 300 entries, and 20 000
- * characters of each.
+ * The messages and events of a connection, newest last. It keeps the last MAX_ENTRIES entries, and
+ * MAX_TEXT characters of each.
  */
 export class Log {
-  #list = h('ol.log', { 'aria-label': 'What was sent and received', tabindex: '0' })
+  #list = h('ol.log', { 'aria-label': 'Message log', tabindex: '0' })
   #count = h('span.quiet', { 'aria-live': 'polite' })
-  #waiting = []
+  #pending = []
   #counts
 
   constructor () {
@@ -25,28 +25,29 @@ export class Log {
   }
 
   /**
-   * `describe` returns the name, the text and a warning. It is called only when the entry is shown.
+   * Adds an entry. `describe` returns its name, text, size and warning. It is called only when the
+   * entry is rendered, so a flood of messages is not validated and formatted in vain.
    */
   add (direction, describe) {
     this.#counts[direction]++
-    this.#waiting.push({ direction, describe, at: new Date() })
-    if (this.#waiting.length === 1) requestAnimationFrame(() => this.#show())
-    if (this.#waiting.length > MAX_ENTRIES) this.#waiting.splice(1, 1)
+    this.#pending.push({ direction, describe, at: new Date() })
+    if (this.#pending.length === 1) requestAnimationFrame(() => this.#render())
+    if (this.#pending.length > MAX_ENTRIES) this.#pending.splice(1, 1)
   }
 
   #clear () {
-    this.#waiting = []
+    this.#pending = []
     this.#counts = { up: 0, down: 0, note: 0 }
     this.#list.replaceChildren()
-    this.#count.textContent = 'Nothing yet'
+    this.#count.textContent = 'No messages yet'
   }
 
-  /** Shows new entries. Runs at most once for each animation frame. */
-  #show () {
+  /** Renders the pending entries, at most once per animation frame. */
+  #render () {
     const list = this.#list
     const atEnd = list.scrollHeight - list.scrollTop - list.clientHeight < 40
-    list.append(...this.#waiting.map(entryOf))
-    this.#waiting = []
+    list.append(...this.#pending.map(entryOf))
+    this.#pending = []
     while (list.childElementCount > MAX_ENTRIES) list.firstElementChild.remove()
     if (atEnd) list.scrollTop = list.scrollHeight
     this.#count.textContent = `${this.#counts.up} sent, ${this.#counts.down} received`

@@ -1,19 +1,19 @@
 import { channelView } from './channel.mjs'
-import { h, hashOf, outside, prose } from './dom.mjs'
+import { h, hashOf, externalLink, prose } from './dom.mjs'
 import { Model } from './model.mjs'
 import { showSchema } from './schema.mjs'
 
-const find = (id) => document.getElementById(id)
+const byId = (id) => document.getElementById(id)
 
-/** Loads the document and shows the channel or schema in the hash. */
+/** Loads the document and renders the channel or schema that the URL hash names. */
 async function start () {
   const response = await fetch(new URL('json', import.meta.url))
   if (!response.ok) throw new Error(`The document could not be loaded: ${response.status}`)
   const model = new Model(await response.json())
   const { title, version } = model.document.info
   document.title = title
-  find('title').textContent = title
-  find('version').textContent = version
+  byId('title').textContent = title
+  byId('version').textContent = version
   const views = new Map()
   const show = () => {
     showHash(model, views)
@@ -24,14 +24,14 @@ async function start () {
   listenToKeys()
   addEventListener('hashchange', () => {
     show()
-    find('main').focus({ preventScroll: true })
+    byId('main').focus({ preventScroll: true })
   })
   show()
 }
 
 function showHash (model, views) {
   const [, kind, id, key] = location.hash.split('/')
-  const main = find('main')
+  const main = byId('main')
   scrollTo(0, 0)
   const channel = kind === 'channels' && model.channels.find((channel) => channel.id === id)
   if (!channel) {
@@ -39,7 +39,7 @@ function showHash (model, views) {
     main.replaceChildren(schema ? schemaView(schema, model) : overview(model))
     return
   }
-  // Views are kept, so that a connection stays open while another view is shown.
+  // Views are cached, so that a connection stays open while the user visits another view.
   if (!views.has(id)) views.set(id, channelView(channel, model))
   const view = views.get(id)
   main.replaceChildren(view)
@@ -57,17 +57,17 @@ function overview ({ document: { info, servers = {} }, channels, schemas }) {
     h('h1', info.title),
     prose(info.description),
     h('p.quiet.links',
-      contact && outside(contact.name ?? contact.email, contact.url),
-      license && outside(license.name, license.url),
-      termsOfService && outside('Terms of service', termsOfService),
-      externalDocs && outside(externalDocs.description, externalDocs.url)),
+      contact && externalLink(contact.name ?? contact.email, contact.url),
+      license && externalLink(license.name, license.url),
+      termsOfService && externalLink('Terms of service', termsOfService),
+      externalDocs && externalLink(externalDocs.description, externalDocs.url)),
     h('h2', 'Channels'),
-    channels.length === 0 && h('p.quiet', 'No websocket route is described.'),
+    channels.length === 0 && h('p.quiet', 'The document has no WebSocket routes.'),
     h('div.cards', channels.map(({ id, address, title, receive, send }) =>
       h('a.card', { href: hashOf('channels', id) },
         h('code', address),
         title && h('strong', title),
-        h('span.quiet', `${receive.length} from the client, ${send.length} from the server`)))),
+        h('span.quiet', `Messages: ${receive.length} client, ${send.length} server`)))),
     Object.keys(servers).length > 0 && h('h2', 'Servers'),
     Object.entries(servers).map(([name, server]) =>
       h('section',
@@ -85,14 +85,14 @@ function schemaView ([name, schema], model) {
     h('p.quiet', 'Schema'),
     h('h1', name),
     showSchema(schema, model),
-    h('h2', 'As JSON'),
+    h('h2', 'JSON Schema'),
     h('pre', JSON.stringify(schema, null, 2)))
 }
 
 // ── the menu
 
 function listenToSearch (model) {
-  const search = find('search')
+  const search = byId('search')
   const groups = model.channels.map(({ id, address, title, description, tags = [], ...sides }) => ({
     text: [address, title, description, ...tags.map(({ name }) => name)].join(' '),
     element: h('div.group', h('a.address', { href: hashOf('channels', id) }, address)),
@@ -101,7 +101,7 @@ function listenToSearch (model) {
       element: h('a.entry', {
         href: hashOf('channels', id, message.key),
         'data-action': message.action,
-        title: message.action === 'receive' ? 'from the client' : 'from the server'
+        title: message.action === 'receive' ? 'Client to server' : 'Server to client'
       }, message.name)
     }))
   }))
@@ -127,8 +127,8 @@ function listenToSearch (model) {
         ? [group.element, h('ul', children.map(({ element }) => h('li', element)))]
         : []
     })
-    find('results').replaceChildren(
-      ...found.length > 0 ? found : [h('p.quiet', 'Nothing found.')])
+    byId('results').replaceChildren(
+      ...found.length > 0 ? found : [h('p.quiet', 'No results.')])
     markCurrent()
   }
   search.addEventListener('input', update)
@@ -137,7 +137,7 @@ function listenToSearch (model) {
 
 /** Marks the link to the current view. */
 function markCurrent () {
-  for (const anchor of find('nav').querySelectorAll('a')) {
+  for (const anchor of byId('nav').querySelectorAll('a')) {
     anchor.ariaCurrent = anchor.getAttribute('href') === location.hash ? 'page' : null
   }
 }
@@ -151,27 +151,27 @@ function listenToKeys () {
       setMenu(true)
     } else if (event.key === 'Escape') setMenu(false)
   })
-  find('nav').addEventListener('keydown', (event) => {
+  byId('nav').addEventListener('keydown', (event) => {
     const links = [...find('results').querySelectorAll('a')]
     const step = { ArrowDown: 1, ArrowUp: -1 }[event.key]
     if (step !== undefined) {
       event.preventDefault()
       const next = links.indexOf(document.activeElement) + step
-      if (next < 0) find('search').focus()
+      if (next < 0) byId('search').focus()
       else links[next]?.focus()
-    } else if (event.key === 'Enter' && event.target === find('search')) links[0]?.click()
+    } else if (event.key === 'Enter' && event.target === byId('search')) links[0]?.click()
   })
-  find('menu').addEventListener('click', () => {
+  byId('menu').addEventListener('click', () => {
     setMenu(!document.body.classList.contains('menu'))
   })
 }
 
 function setMenu (isOpen) {
   document.body.classList.toggle('menu', isOpen)
-  find('menu').setAttribute('aria-expanded', String(isOpen))
-  if (isOpen) find('search').focus()
+  byId('menu').setAttribute('aria-expanded', String(isOpen))
+  if (isOpen) byId('search').focus()
 }
 
 start().catch((error) =>
-  find('main').replaceChildren(h('p.warning', { role: 'alert' }, error.message))
+  byId('main').replaceChildren(h('p.warning', { role: 'alert' }, error.message))
 )

@@ -1,4 +1,7 @@
-/** The document in the form that the page uses. Its keys need no escaping in references. */
+/**
+ * The document, indexed for the page. Each channel lists its messages by direction, in `receive`
+ * and `send`. The generator's keys need no escaping, so references are split without decoding.
+ */
 export class Model {
   constructor (document) {
     const { channels = {}, operations = {}, components = {} } = document
@@ -11,19 +14,19 @@ export class Model {
       const owner = byId.get(nameOf(channel))
       const list = (references = [], by = action) => references.map(nameOf).map((key) => {
         const { title, ...message } = owner.messages[key]
-        // A title may be the name, too.
+        // Omit a title that only repeats the name.
         return { key, action: by, ...message, ...title !== message.name && { title } }
       })
       owner[action] = list(messages)
       // The client sends answers, too.
       owner.receive = owner.receive.concat(list(reply?.messages, 'receive'))
       owner.security = security.map((scheme) => this.#resolveSecurity(scheme))
-      owner.note = description
+      owner.securityNote = description
     }
     this.channels = [...byId.values()]
   }
 
-  /** Follows references. Returns the schema, or an empty one. */
+  /** Follows references, and returns the schema. An unknown target gives an empty schema. */
   resolve (schema) {
     let current = schema
     for (let i = 0; i < 100 && typeof current?.$ref === 'string'; i++) {
@@ -47,7 +50,7 @@ export function isObject (value) {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
-/** The last part of a reference. */
+/** Returns the last segment of a reference. */
 export function nameOf ({ $ref }) {
   return $ref.split('/').at(-1)
 }

@@ -4,7 +4,7 @@ const MAX_BYTES = 4096
 const opens = (token) => token === '[' || token === '{'
 const closes = (token) => token === ']' || token === '}'
 
-/** Shows the data of a frame: JSON indented, bytes as hexadecimal digits. */
+/** Formats the data of a frame: JSON is indented, and binary data is shown in hexadecimal. */
 export function show (data) {
   if (typeof data === 'string') return parse(data) === undefined ? data : indent(data)
   const bytes = new Uint8Array(data)
@@ -13,7 +13,7 @@ export function show (data) {
   return bytes.length > MAX_BYTES ? `${digits} … (${bytes.length} bytes)` : digits
 }
 
-/** Parses JSON. Returns the value in an object, or undefined for other text. */
+/** Returns `{ value }` for valid JSON, and undefined for any other string. */
 export function parse (text) {
   try {
     return { value: JSON.parse(text.replace(/^\ufeff/, '')) }
@@ -22,9 +22,7 @@ export function parse (text) {
   }
 }
 
-/**
- * Indents JSON text by two spaces. Numbers keep their digits: JSON.parse would round large ones.
- */
+/** Indents JSON by two spaces. It works on tokens, because `JSON.parse` rounds large numbers. */
 export function indent (json) {
   const tokens = json.match(TOKEN) ?? []
   let depth = 0
@@ -36,7 +34,7 @@ export function indent (json) {
   }).join('')
 }
 
-/** Parses hexadecimal digits. Returns undefined for other text. */
+/** Parses hexadecimal digits. Returns undefined for any other string. */
 export function parseBytes (text) {
   const digits = text.replace(/\s+/g, '')
   if (!/^(?:[0-9a-f]{2})*$/i.test(digits)) return undefined

@@ -5,7 +5,7 @@ const FORMATS = {
   'date-time': '2026-01-31T12:00:00Z',
   date: '2026-01-31',
   time: '12:00:00Z',
-  email: 'somebody@example.com',
+  email: 'user@example.com',
   uuid: '3fa85f64-5717-4562-b3fc-2c963f66afa6',
   uri: 'https://example.com/',
   url: 'https://example.com/',
@@ -14,7 +14,7 @@ const FORMATS = {
   ipv6: '2001:db8::1'
 }
 
-/** Builds a small value that matches a schema. Uses examples and defaults of the schema. */
+/** Generates a small value that matches a schema, preferring the schema's examples and defaults. */
 export function sample (given, model, depth = 0) {
   const schema = model.resolve(given)
   if (!isObject(schema)) return null
@@ -22,9 +22,9 @@ export function sample (given, model, depth = 0) {
   if ('default' in schema) return schema.default
   if ('const' in schema) return schema.const
   if (Array.isArray(schema.enum) && schema.enum.length > 0) return schema.enum[0]
-  const kinds = schema.anyOf ?? schema.oneOf
-  if (Array.isArray(kinds)) {
-    const kind = sample(simplest(kinds, model), model, depth + 1)
+  const alternatives = schema.anyOf ?? schema.oneOf
+  if (Array.isArray(alternatives)) {
+    const kind = sample(simplest(alternatives, model), model, depth + 1)
     return isObject(kind) && schema.properties !== undefined
       ? { ...sampleObject(schema, model, depth), ...kind }
       : kind
@@ -35,18 +35,15 @@ export function sample (given, model, depth = 0) {
   }
   switch (typeOf(schema)) {
     case 'object': return sampleObject(schema, model, depth)
-    case 'array': return sampleList(schema, model, depth)
-    case 'string': return sampleText(schema)
+    case 'array': return sampleArray(schema, model, depth)
+    case 'string': return sampleString(schema)
     case 'integer': case 'number': return sampleNumber(schema)
     case 'boolean': return false
     default: return null
   }
 }
 
-/**
- * An object with the fields of all parts. When not all parts are objects, a sample of the last
- * part.
- */
+/** Samples `allOf`: merges the parts if all are objects, and otherwise uses the last one. */
 function sampleAll (parts, model, depth) {
   const typed = parts.filter((part) => typeOf(part) !== undefined)
   if (!typed.every((part) => typeOf(part) === 'object')) {
@@ -58,14 +55,14 @@ function sampleAll (parts, model, depth) {
   }, model, depth)
 }
 
-/** The simplest alternative, so that the sample of a recursive union ends. */
-function simplest (kinds, model) {
+/** Picks the simplest alternative, so that sampling a recursive union terminates. */
+function simplest (alternatives, model) {
   const weigh = (kind) => {
     const schema = model.resolve(kind)
     if (schema.anyOf !== undefined) return 2
     return { null: 1, object: 2, array: 2 }[typeOf(schema)] ?? 0
   }
-  return [...kinds].sort((a, b) => weigh(a) - weigh(b))[0]
+  return [...alternatives].sort((a, b) => weigh(a) - weigh(b))[0]
 }
 
 function typeOf (schema) {
@@ -75,7 +72,7 @@ function typeOf (schema) {
   return schema.items === undefined ? undefined : 'array'
 }
 
-/** The required fields, and fields with a constant, a default or examples. */
+/** Includes the required properties, and those with a constant, a default or examples. */
 function sampleObject ({ properties = {}, required = [] }, model, depth) {
   if (depth > MAX_DEPTH) return {}
   const hasValue = (property) =>
@@ -86,18 +83,18 @@ function sampleObject ({ properties = {}, required = [] }, model, depth) {
     [key, sample(properties[key], model, depth + 1)]))
 }
 
-function sampleList ({ items, minItems = 0 }, model, depth) {
+function sampleArray ({ items, minItems = 0 }, model, depth) {
   if (depth > MAX_DEPTH) return []
   const length = Math.min(Math.max(minItems, Array.isArray(items) ? items.length : 0), 20)
   return Array.from({ length }, (_, i) =>
     sample(Array.isArray(items) ? items[i] : items, model, depth + 1))
 }
 
-function sampleText ({ format, minLength = 0, maxLength = Infinity }) {
+function sampleString ({ format, minLength = 0, maxLength = Infinity }) {
   return FORMATS[format] ?? 'text'.padEnd(Math.min(minLength, 10_000), 'x').slice(0, maxLength)
 }
 
-/** The number closest to 0 that the schema allows. */
+/** Returns the number closest to 0 that the schema allows. */
 function sampleNumber (schema) {
   const { exclusiveMinimum = -Infinity, exclusiveMaximum = Infinity } = schema
   const { minimum = exclusiveMinimum + 0.001, maximum = exclusiveMaximum - 0.001 } = schema

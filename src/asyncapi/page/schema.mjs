@@ -4,7 +4,7 @@ import { isObject, nameOf } from './model.mjs'
 const SIMPLE = new Set(['string', 'number', 'integer', 'boolean', 'null'])
 const MAX_CHOICES = 12
 
-/** Shows a schema as a tree. References are opened on demand, so that recursive schemas end. */
+/** Renders a schema as a tree. References expand on demand, because schemas can be recursive. */
 export function showSchema (schema, model) {
   const hasParts = schema.properties !== undefined || schema.allOf !== undefined
   return h('div.schema',
@@ -12,7 +12,7 @@ export function showSchema (schema, model) {
     fields(schema, model))
 }
 
-/** The lists of a schema's properties, items and alternatives. */
+/** Renders a schema's properties, items and alternatives. */
 function fields (given, model) {
   if (!isObject(given) || given.$ref !== undefined) return []
   const { properties = {}, patternProperties = {}, additionalProperties, required = [] } = given
@@ -23,23 +23,23 @@ function fields (given, model) {
     ...Object.entries(patternProperties).map(([pattern, property]) =>
       field('li', `/${pattern}/`, property, false, model)),
     ...isObject(additionalProperties)
-      ? [field('li', 'other fields', additionalProperties, false, model)]
+      ? [field('li', 'additional properties', additionalProperties, false, model)]
       : []
   ]
   return [
     rows.length > 0 && h('ul', rows),
-    additionalProperties === false && rows.length > 0 && h('p.quiet', 'No other fields.'),
+    additionalProperties === false && rows.length > 0 && h('p.quiet', 'No additional properties.'),
     Array.isArray(items) &&
       h('ul', items.map((item, i) => field('li', `[${i}]`, item, true, model))),
     isObject(items) && !isSimple(items) && fields(items, model),
     allOf.map((part) => field('div.part', 'all of', part, false, model)),
-    kinds(anyOf, 'any of', model),
-    kinds(oneOf, 'one of', model),
+    alternatives(anyOf, 'any of', model),
+    alternatives(oneOf, 'one of', model),
     isObject(not) && field('div.part', 'not', not, false, model)
   ]
 }
 
-function kinds (list, word, model) {
+function alternatives (list, word, model) {
   if (!Array.isArray(list) || list.every(isSimple)) return []
   return h('div.part',
     h('span.word', word),
@@ -59,7 +59,7 @@ function row (key, schema, required, model) {
     schema.deprecated === true && h('span.warning', 'deprecated'),
     key !== undefined && aboutOf(schema),
     schema.$ref !== undefined &&
-      disclosure('details', 'show', () => showSchema(model.resolve(schema), model)))
+      disclosure('details', 'expand', () => showSchema(model.resolve(schema), model)))
 }
 
 function aboutOf ({ title, description }) {
@@ -67,9 +67,9 @@ function aboutOf ({ title, description }) {
   return text !== '' && h('span.about', inline(text))
 }
 
-/** The type of a schema as text, with links for names of schemas. */
+/** Renders the type of a schema, with links to named schemas. */
 function typeText (schema) {
-  if (!isObject(schema)) return schema === false ? 'nothing' : 'anything'
+  if (!isObject(schema)) return schema === false ? 'never' : 'any'
   const { $ref, enum: values, items, properties, allOf } = schema
   if ($ref !== undefined) return h('a', { href: hashOf('schemas', nameOf(schema)) }, nameOf(schema))
   if ('const' in schema) return JSON.stringify(schema.const)
@@ -85,10 +85,10 @@ function typeText (schema) {
   }
   if (Array.isArray(items)) return 'array'
   if (items !== undefined) return [`${type ?? 'array'} of `, typeText(items)]
-  return type ?? (properties !== undefined ? 'object' : allOf !== undefined ? '' : 'anything')
+  return type ?? (properties !== undefined ? 'object' : allOf !== undefined ? '' : 'any')
 }
 
-/** Tells whether the type of a schema fits on one line. */
+/** True if the type of a schema fits on one line. */
 function isSimple (schema) {
   if (!isObject(schema)) return true
   if (schema.$ref !== undefined || 'const' in schema || Array.isArray(schema.enum)) return true
@@ -99,6 +99,7 @@ function isSimple (schema) {
   )
 }
 
+/** Summarizes the constraints of a schema, such as `1 to 500 characters`. */
 export function constraintsOf (schema) {
   if (!isObject(schema)) return ''
   const range = (low, high, unit) => {
@@ -110,12 +111,12 @@ export function constraintsOf (schema) {
   return [
     range(schema.minLength, schema.maxLength, ' characters'),
     range(schema.minItems, schema.maxItems, ' items'),
-    range(schema.minProperties, schema.maxProperties, ' fields'),
+    range(schema.minProperties, schema.maxProperties, ' properties'),
     range(schema.minimum, schema.maximum, ''),
-    schema.exclusiveMinimum !== undefined && `more than ${schema.exclusiveMinimum}`,
+    schema.exclusiveMinimum !== undefined && `greater than ${schema.exclusiveMinimum}`,
     schema.exclusiveMaximum !== undefined && `less than ${schema.exclusiveMaximum}`,
     schema.multipleOf !== undefined && `multiple of ${schema.multipleOf}`,
-    schema.uniqueItems === true && 'all different',
+    schema.uniqueItems === true && 'unique items',
     schema.format,
     schema.pattern !== undefined && `matches ${schema.pattern}`,
     each !== '' && `each ${each}`,
