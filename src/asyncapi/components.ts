@@ -16,6 +16,8 @@ export type BuildLocalReference = (
   i: number
 ) => string
 
+const REFERENCE_PREFIX = '#/components/schemas/'
+
 interface SerializedSchema {
   readonly text: string
   /** The schemas that it refers to directly. */
@@ -48,6 +50,17 @@ export class Components {
     // If the schema refers to itself, the conversion has made it a component.
     const name = this.#names.get(located.schema)
     return name === undefined ? converted : toReference(name)
+  }
+
+  /** Follows a converted schema's references to the component, unless they form a cycle. */
+  resolve (schema: DocumentSchema): DocumentSchema {
+    const seen = new Set<DocumentSchema>()
+    let current = schema
+    while (typeof current['$ref'] === 'string' && !seen.has(current)) {
+      seen.add(current)
+      current = this.schemas[current['$ref'].slice(REFERENCE_PREFIX.length)] ?? current
+    }
+    return current
   }
 
   #convert (schema: unknown, parent: Located, isInline = false): DocumentSchema | boolean {
@@ -153,5 +166,5 @@ export function toSafeKey (key: string): string {
 }
 
 function toReference (name: string): DocumentSchema {
-  return { $ref: `#/components/schemas/${name}` }
+  return { $ref: REFERENCE_PREFIX + name }
 }

@@ -3,8 +3,10 @@ import { FST_WEBSOCK_UNDESCRIBABLE } from '../server/errors.ts'
 import type { MountedRoute } from '../server/plugin/route.ts'
 import { SharedIndexes, type SharedIndex } from '../server/messages/references.ts'
 import { describeChannel } from './channel.ts'
-import type { AsyncApiOptions } from './options.ts'
 import { Components, toSafeKey } from './components.ts'
+import { listOperations, type AddMessage } from './operations.ts'
+import type { AsyncApiOptions } from './options.ts'
+import { describeRequests } from './requests.ts'
 import type {
   AsyncApiChannel,
   AsyncApiDocument,
@@ -69,7 +71,8 @@ function addRoute (draft: Draft, route: MountedRoute, shared: SharedIndex): void
   const given: DescribedRoute = { schema: declaredSchema, url: declared.url, route: declared }
   const { schema, url } = options.transform?.(given) ?? given
   if (schema.hide === true || options.hide?.(given) === true) return
-  const described = describeChannel({ route, schema, url, shared, components })
+  const channelOptions = { route, schema, url, shared, components }
+  const described = describeChannel(channelOptions)
   const { address, parameters, bindings } = described
   const tags = [...new Set(schema.tags)].map((name) =>
     options.tags?.find((tag) => tag.name === name) ?? { name })
@@ -85,19 +88,15 @@ function addRoute (draft: Draft, route: MountedRoute, shared: SharedIndex): void
     bindings
   })
   const channel = { $ref: `#/channels/${id}` }
-  const list = (part: 'receive' | 'send' | 'answer'): Reference[] => described[part].map(
-    (message) => ({
-      $ref: `${channel.$ref}/messages/${messages.add(`${part}.${message.name}`, message)}`
-    })
-  )
-  for (const action of ['receive', 'send'] as const) {
-    if (described[action].length === 0) continue
-    const replies = action === 'send' && described.answer.length > 0
-    draft.operations.add(`${id}.${action}`, {
+  const addMessage: AddMessage = (label, message) =>
+    ({ $ref: `${channel.$ref}/messages/${messages.add(label, message)}` })
+  const requests = describeRequests(described, channelOptions)
+  const operations = listOperations(described, requests, channel, addMessage)
+  for (const { name, action, ...rest } of operations) {
+    draft.operations.add(`${id}.${name}`, {
       action,
       channel,
-      messages: list(action),
-      ...(replies && { reply: { channel, messages: list('answer') } }),
+      ...rest,
       ...describeSecurity(schema.security, options.securitySchemes),
       ...(tags.length > 0 && { tags })
     })

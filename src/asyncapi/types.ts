@@ -101,6 +101,10 @@ export interface AsyncApiMessage {
   readonly payload: DocumentSchema
   /** The schema's `examples`. */
   readonly examples?: ReadonlyArray<{ readonly payload: unknown }>
+  /** Where the payload has the ref that links a request or join to its replies. */
+  readonly correlationId?: { readonly location: string }
+  /** The message's part in the protocol of `replies` and `joins`. Unset for other messages. */
+  readonly 'x-role'?: 'request' | 'join' | 'result' | 'error' | 'leave' | 'ended'
   /** Set if the message is sent in binary frames instead of text frames. */
   readonly 'x-opcode'?: 'binary'
 }
@@ -171,7 +175,7 @@ export interface AsyncApiDocument {
   readonly servers?: Readonly<Record<string, AsyncApiServer>>
   /** One channel for each route, by a key derived from its `operationId` or URL. */
   readonly channels: Readonly<Record<string, AsyncApiChannel>>
-  /** The operations, by keys such as `chat.receive` and `chat.send`. */
+  /** The operations, by keys such as `chat.receive`, `chat.send` and `chat.request.say`. */
   readonly operations: Readonly<Record<string, AsyncApiOperation>>
   /** The targets of references. */
   readonly components: {

@@ -1,5 +1,6 @@
 import { Console } from './console.mjs'
 import { disclosure, h, hashOf, inline, prose } from './dom.mjs'
+import { isRequest } from './requests.mjs'
 import { sample } from './sample.mjs'
 import { showSchema } from './schema.mjs'
 
@@ -64,6 +65,7 @@ function messageView (message, channel, model, tryIt) {
   const { key, action, name, title, summary, description = '', deprecated } = message
   const view = disclosure('details.message', [
     h('code', name),
+    isRequest(message) && h('span.tag', message['x-role']),
     h('span.quiet', title ?? summary ?? description.split('\n')[0]),
     deprecated && h('span.warning', 'deprecated')
   ], () => messageContent(message, model, h('div.actions',
@@ -85,5 +87,9 @@ function messageContent ({ description, contentType, payload, examples, ...rest 
       h('figcaption', examples ? 'Example' : 'Generated example'),
       h('pre', isJson || typeof example.payload !== 'string'
         ? JSON.stringify(example.payload, null, 2)
-        : example.payload))))
+        : example.payload))),
+    rest.replies?.map((reply) => disclosure('details.message.reply', [
+      h('code', reply.name),
+      h('span.quiet', reply.summary)
+    ], () => messageContent(reply, model))))
 }

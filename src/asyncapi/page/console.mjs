@@ -3,6 +3,7 @@ import { h } from './dom.mjs'
 import { createForm } from './form.mjs'
 import { Log } from './log.mjs'
 import { parse, parseBytes, show } from './payload.mjs'
+import { isRequest, RequestTracker, withRef } from './requests.mjs'
 import { sample } from './sample.mjs'
 
 const CLOSE_CODES = {
@@ -34,12 +35,14 @@ export class Console {
   #form
   #socket
   #log = new Log()
+  /** Undefined unless the channel has requests or joins. */
+  #requests
   #state = h('output.state')
   #connectButton = h('button.primary', { type: 'submit' })
   #picker = h('select', { 'aria-label': 'Message to send', change: () => this.#fill(0) })
   #editor = h('textarea', {
     'aria-label': 'Message',
-    rows: '9',
+    rows: '6',
     spellcheck: 'false',
     autocomplete: 'off',
     autocapitalize: 'off',
@@ -65,6 +68,10 @@ export class Console {
     this.#channel = channel
     this.#model = model
     this.#form = createForm(channel, model)
+    if (channel.receive.some(isRequest)) {
+      const leave = channel.receive.find((message) => message['x-role'] === 'leave')
+      this.#requests = new RequestTracker((text) => this.#send(leave, text))
+    }
     this.#picker.append(...channel.receive.map(({ key, name, title }) =>
       h('option', { value: key }, title ? `${name} — ${title}` : name)))
     const toggle = (event) => {
@@ -83,6 +90,7 @@ export class Console {
         this.#editor,
         this.#verdict,
         this.#sendButton),
+      this.#requests?.element,
       this.#log.element)
     this.#setState('closed')
     if (channel.receive.length > 0) this.#fill(0)
@@ -108,6 +116,7 @@ export class Console {
     }
     socket.binaryType = 'arraybuffer'
     this.#socket = socket
+    this.#requests?.reset()
     this.#setState('connecting')
     socket.addEventListener('open', () => {
       this.#setState('connected')
@@ -121,6 +130,8 @@ export class Console {
         this.#note('connection failed', 'The server rejected the upgrade or is unreachable. ' +
           'Browsers hide the reason: check the path parameters, the query and your credentials.')
       }
+      const unanswered = this.#requests?.closed() ?? []
+      if (unanswered.length > 0) this.#note('no reply', unanswered.join(', '))
       this.#socket = undefined
       this.#setState('closed')
     })
@@ -140,17 +151,28 @@ export class Console {
   }
 
   #receive (data) {
-    this.#log.add('down', () => {
-      const message = typeof data === 'string' ? parse(data) : undefined
-      const known = message === undefined ? [] : this.#channel.send.filter(isJson)
-      const found = known.find(({ payload }) =>
-        check(payload, message.value, this.#model).length === 0)
-      return {
-        ...describe(data),
-        name: found?.name ?? (typeof data === 'string' ? 'text' : 'binary'),
-        warning: known.length > 0 && found === undefined && 'Does not match any documented message'
-      }
-    })
+    // The tracker must see every message, including those that the log skips during a flood.
+    const tracked = this.#requests?.received(parseData(data)?.value) ?? {}
+    this.#log.add('down', () => ({
+      ...describe(data),
+      ...tracked.name === undefined && this.#identify(data),
+      ...tracked
+    }))
+  }
+
+  /** Names a received message after the first documented message whose schema it matches. */
+  #identify (data) {
+    const parsed = parseData(data)
+    const known = parsed === undefined ? [] : this.#channel.send.filter(isJson)
+    const found = known.find((message) => this.#matches(message, parsed.value))
+    return {
+      name: found?.name ?? (typeof data === 'string' ? 'text' : 'binary'),
+      warning: known.length > 0 && found === undefined && 'Does not match any documented message'
+    }
+  }
+
+  #matches ({ payload }, value) {
+    return check(payload, value, this.#model).length === 0
   }
 
   // ── sending
@@ -180,8 +202,8 @@ export class Console {
   }
 
   #findProblem () {
-    const message = this.#message
     const text = this.#editor.value
+    const message = this.#findEdited(text) ?? this.#message
     if (isBinary(message)) {
       return parseBytes(text) ? undefined : 'Enter an even number of hexadecimal digits'
     }
@@ -192,13 +214,33 @@ export class Console {
   }
 
   #sendMessage () {
-    if (this.#socket?.readyState !== WebSocket.OPEN) return
-    const { name } = this.#message
     const text = this.#editor.value
-    const data = (isBinary(this.#message) && parseBytes(text)) || text
-    this.#socket.send(data)
-    this.#log.add('up', () => ({ name, ...describe(data) }))
+    const selected = this.#message
+    if (isBinary(selected)) return this.#send(selected, parseBytes(text) ?? text)
+    const message = this.#findEdited(text) ?? selected
+    this.#send(message, isRequest(message) && isJson(message) ? withRef(text) : text)
   }
+
+  /** Finds the editor's message, which the user may have changed to another kind of request. */
+  #findEdited (text) {
+    const parsed = parse(text)
+    if (this.#requests === undefined || parsed === undefined) return undefined
+    const matching = [this.#message, ...this.#channel.receive]
+      .filter((message) => isJson(message) && this.#matches(message, parsed.value))
+    // With `typed()`, a catch-all message matches requests too.
+    return matching.find((message) => message['x-role'] !== undefined) ?? matching[0]
+  }
+
+  #send (message, data) {
+    if (this.#socket?.readyState !== WebSocket.OPEN) return
+    this.#socket.send(data)
+    const tracked = this.#requests?.sent(message, parseData(data)?.value)
+    this.#log.add('up', () => ({ name: message.name, ...describe(data), ...tracked }))
+  }
+}
+
+function parseData (data) {
+  return typeof data === 'string' ? parse(data) : undefined
 }
 
 function describe (data) {

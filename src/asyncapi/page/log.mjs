@@ -25,8 +25,8 @@ export class Log {
   }
 
   /**
-   * Adds an entry. `describe` returns its name, text, size and warning. It is called only when the
-   * entry is rendered, so a flood of messages is not validated and formatted in vain.
+   * Adds an entry. `describe` returns its name, tag, text, size and warning. It is called only when
+   * the entry is rendered, so a flood of messages is not validated and formatted in vain.
    */
   add (direction, describe) {
     this.#counts[direction]++
@@ -55,7 +55,7 @@ export class Log {
 }
 
 function entryOf ({ direction, describe, at }) {
-  const { name, text, bytes, warning } = describe()
+  const { name, tag, text, bytes, warning } = describe()
   const [arrow, title] = ARROWS[direction]
   // Local time, with milliseconds.
   const time = new Date(at - at.getTimezoneOffset() * 60_000).toISOString().slice(11, 23)
@@ -64,6 +64,7 @@ function entryOf ({ direction, describe, at }) {
       h('time', { datetime: at.toISOString() }, time),
       h('span.arrow', { title }, arrow),
       h('strong', name),
+      tag && h('span.tag', tag),
       bytes !== undefined && h('span.quiet', `${bytes} B`)),
     warning && h('p.warning', warning),
     text !== undefined && h('pre', text.length <= MAX_TEXT

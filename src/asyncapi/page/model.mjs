@@ -1,6 +1,7 @@
 /**
  * The document, indexed for the page. Each channel lists its messages by direction, in `receive`
- * and `send`. The generator's keys need no escaping, so references are split without decoding.
+ * and `send`. The replies to a request are listed with that request instead.
+ * The generator's keys need no escaping, so references are split without decoding.
  */
 export class Model {
   constructor (document) {
@@ -9,19 +10,8 @@ export class Model {
     this.schemas = Object.entries(components.schemas ?? {})
     const byId = new Map(Object.entries(channels).map(([id, channel]) =>
       [id, { id, receive: [], send: [], security: [], ...channel }]))
-    for (const { action, channel, messages, reply, security = [], description } of
-      Object.values(operations)) {
-      const owner = byId.get(nameOf(channel))
-      const list = (references = [], by = action) => references.map(nameOf).map((key) => {
-        const { title, ...message } = owner.messages[key]
-        // Omit a title that only repeats the name.
-        return { key, action: by, ...message, ...title !== message.name && { title } }
-      })
-      owner[action] = list(messages)
-      // The client sends answers, too.
-      owner.receive = owner.receive.concat(list(reply?.messages, 'receive'))
-      owner.security = security.map((scheme) => this.#resolveSecurity(scheme))
-      owner.securityNote = description
+    for (const operation of Object.values(operations)) {
+      this.#addOperation(operation, byId.get(nameOf(operation.channel)))
     }
     this.channels = [...byId.values()]
   }
@@ -33,6 +23,25 @@ export class Model {
       current = this.#at(current.$ref)
     }
     return current ?? {}
+  }
+
+  #addOperation ({ action, messages, reply, security = [], description }, channel) {
+    const list = (references, direction) => references.map(nameOf).map((key) => {
+      const { title, ...message } = channel.messages[key]
+      // Omit a title that only repeats the name.
+      return { key, action: direction, ...message, ...title !== message.name && { title } }
+    })
+    const replies = reply?.messages ?? []
+    if (action === 'send') {
+      channel.send.push(...list(messages, 'send'))
+      // These are answers to `ws.ask`, which the user must be able to send from the console.
+      channel.receive.push(...list(replies, 'receive'))
+    } else {
+      channel.receive.push(...list(messages, 'receive')
+        .map((message) => ({ ...message, replies: list(replies, 'send') })))
+    }
+    channel.security = security.map((scheme) => this.#resolveSecurity(scheme))
+    channel.securityNote = description
   }
 
   #resolveSecurity (scheme) {
