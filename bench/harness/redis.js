@@ -80,4 +80,4 @@ async function findFreePort () {
   return port
 }
 
-module.exports = { startRedis }
+module.exports = { findFreePort, startRedis }

@@ -25,6 +25,7 @@ const SUMMARY = [
     byHand: BY_HAND
   },
   { workload: 'two nodes over Redis, against socket.io', table: 'two-nodes' },
+  { workload: 'two nodes over PostgreSQL, against socket.io', table: 'postgres' },
   { workload: 'a network that drops, CPU time against socket.io', table: 'drops' }
 ]
 

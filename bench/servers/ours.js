@@ -37,7 +37,15 @@ async function start (
 }
 
 /** Returns the option `engine`, if there is one. */
-function createEngine (requireOfOurs, { redisPort, redisPath, group, hasDatabase }) {
+function createEngine (
+  requireOfOurs, { redisPort, redisPath, group, hasDatabase, postgresUrl, schema, pollMs }
+) {
+  if (postgresUrl !== undefined) {
+    const { Pool } = requireOfOurs('pg')
+    const { postgresEngine } = requireOfOurs('./dist/engines/postgres-engine.js')
+    const pool = new Pool({ connectionString: postgresUrl })
+    return { engine: postgresEngine(pool, { schema, pollMs }) }
+  }
   if (group !== undefined) {
     const { localEngine } = requireOfOurs('./dist/engines/local-engine.js')
     const options = hasDatabase ? [{ Database: require('node:sqlite').DatabaseSync }] : []

@@ -1,12 +1,13 @@
 'use strict'
 
 const { createServer } = require('node:http')
+const { setTimeout: delay } = require('node:timers/promises')
 const { Server } = require('socket.io')
 const { sayMessage } = require('../load/messages')
 const { publishNumbered, subscribeEach } = require('./topics')
 
 /** socket.io over its websocket transport: JSON, but nothing is validated. */
-async function start ({ task, redisPort, redisPath, role }, commands) {
+async function start ({ task, redisPort, redisPath, postgresUrl, schema, role }, commands) {
   const server = createServer()
   // No pings while it is measured: the load counts bytes.
   const io = new Server(server, {
@@ -17,6 +18,7 @@ async function start ({ task, redisPort, redisPath, role }, commands) {
   })
   if (redisPort !== undefined) await useRedis(io, redisPort)
   if (redisPath !== undefined) io.adapter(require('@socket.io/cluster-adapter').createAdapter())
+  if (postgresUrl !== undefined) await usePostgres(io, postgresUrl, schema)
   io.on('connection', TASKS[task](io, commands, role))
   await new Promise((resolve) => server.listen(0, '127.0.0.1', 4096, resolve))
   return server.address().port
@@ -31,6 +33,18 @@ async function useRedis (io, port) {
   await Promise.all([publisher.connect(), subscriber.connect()])
   io.adapter(createAdapter(publisher, subscriber))
   await subscriber.ping()
+}
+
+/** Resolves when the adapter listens, which it does not report itself. */
+async function usePostgres (io, connectionString, channelPrefix) {
+  const { createAdapter } = require('@socket.io/postgres-adapter')
+  const { Pool } = require('pg')
+  const name = `socket.io ${process.pid}`
+  const pool = new Pool({ connectionString, application_name: name })
+  io.adapter(createAdapter(pool, { channelPrefix }))
+  const findListener = `SELECT FROM pg_stat_activity
+    WHERE application_name = $1 AND state = 'idle' AND query LIKE 'LISTEN%'`
+  while ((await pool.query(findListener, [name])).rowCount === 0) await delay(10)
 }
 
 const TASKS = {

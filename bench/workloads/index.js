@@ -11,6 +11,7 @@ module.exports = [
   require('./fan-out'),
   require('./two-nodes'),
   require('./two-processes'),
+  require('./postgres'),
   require('./subscriptions'),
   require('./kept'),
   require('./drops'),
