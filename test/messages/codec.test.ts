@@ -1,11 +1,11 @@
 import { deserialize, serialize } from 'node:v8'
-import t from 'tap'
+import t, { type Test } from 'tap'
 import { Type } from '@fastify/type-provider-typebox'
 import { decode, decodeMulti, encode } from '@msgpack/msgpack'
 import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
 import { z } from 'zod'
 import { topic, typed, type BinaryCodec, type MixedCodec, type TextCodec } from '../../src/index.ts'
-import { ask, connect, connectAndSend, endAfter } from '../helpers/client.ts'
+import { ask, connect, connectAndSend } from '../helpers/client.ts'
 import { addUntyped, startServer, startUntyped } from '../helpers/server.ts'
 
 const messagePack: BinaryCodec = {
@@ -19,7 +19,7 @@ const Put = Type.Object({ event: Type.Literal('put'), body: Bytes })
 const Got = Type.Object({ event: Type.Literal('got'), body: Bytes, size: Type.Integer() })
 const Gone = Type.Object({ event: Type.Literal('gone') })
 
-void t.test('a binary codec carries bytes both ways, and only what the schema names', async (t) => {
+void t.test('a binary codec carries bytes, and sends only declared fields', async (t) => {
   const states: object[] = []
   const server = await startServer(t, (app) => app.get('/', {
     websocketOptions: { codec: messagePack },
@@ -79,13 +79,13 @@ void t.test('every kind of send schema strips other properties, with any codec',
       const before = structuredClone(message)
       const answer = await (await connect(t, server.url('/'))).next()
       const found = Buffer.isBuffer(answer) ? decode(answer) : JSON.parse(answer)
-      t.strictSame(found, sent, `${JSON.stringify(send)} with ${Object.keys(websocketOptions).join()}`)
+      t.strictSame(found, sent, `${JSON.stringify(send)} with ${Object.keys(websocketOptions)}`)
       t.strictSame(message, before)
     }
   }
 })
 
-void t.test('a send schema does not change values that JSON cannot hold', async (t) => {
+void t.test('a codec gets bigints, bytes, maps and Infinity unchanged', async (t) => {
   const codec: BinaryCodec = { opcode: 'binary', encode: serialize, decode: deserialize }
   const send = Type.Object({
     id: Type.Integer(),
@@ -111,7 +111,7 @@ void t.test('a send schema does not change values that JSON cannot hold', async 
   t.strictSame(deserialize(await client.next() as Buffer), { ...order, closed: {}, none: null })
 })
 
-void t.test('messages that a codec or schema refuses close with 1007, 1008 or 1011', async (t) => {
+void t.test('messages that a codec or schema rejects close with 1007, 1008 or 1011', async (t) => {
   const any = Type.Any()
   const [INVALID, UNSENDABLE] = ['FST_WEBSOCK_INVALID_MESSAGE', 'FST_WEBSOCK_UNSENDABLE']
   const tooMuch = (): never => { throw new RangeError('too much') }
@@ -141,7 +141,7 @@ void t.test('messages that a codec or schema refuses close with 1007, 1008 or 10
   }
 })
 
-void t.test('the codec of the plugin is for all routes without their own', async (t) => {
+void t.test("the plugin's codec is the default for routes with a schema", async (t) => {
   const encode = (list: unknown): string => (list as string[]).join(' ')
   const lines: TextCodec = { opcode: 'text', decode: (text) => text.split(' '), encode }
   const packed = (list: string[]): Buffer => Buffer.from(messagePack.encode(list))
@@ -166,7 +166,7 @@ void t.test('the codec of the plugin is for all routes without their own', async
 })
 
 const json: TextCodec = { opcode: 'text', decode: JSON.parse, encode: JSON.stringify }
-/** Answers each message in the kind of frame in which the last one came. */
+/** A codec that encodes with the opcode of the last frame that it decoded. */
 const buildMixed = (): MixedCodec => {
   let isText = true
   return {
@@ -178,7 +178,7 @@ const buildMixed = (): MixedCodec => {
   }
 }
 
-void t.test('a codec without an opcode takes and gives text and bytes', async (t) => {
+void t.test('a codec without an opcode handles text and binary frames', async (t) => {
   const server = await startUntyped(t, {
     websocketOptions: { codec: buildMixed() },
     schema: { websocket: { receive: B, send: B } },
@@ -189,74 +189,89 @@ void t.test('a codec without an opcode takes and gives text and bytes', async (t
   client.send(encode(b))
   t.strictSame(decode(await client.next() as Buffer), { b: 'b' })
   client.send('\u0001')
-  t.equal((await client.closed).code, 1007, 'the text of a ping is for the codec')
+  t.equal((await client.closed).code, 1007, 'a text ping is passed to the codec')
 })
 
-void t.test('each message of a frame is handled by itself, in order', async (t) => {
-  const said: unknown[] = []
-  const server = await startServer(t, (app) => {
-    for (const [path, codec] of Object.entries({
-      lines: {
-        ...json,
-        decodeAll: (text: string) => text.match(/.+/g)?.map((line) => JSON.parse(line)) ?? []
+const jsonLines = {
+  ...json,
+  decodeAll: (text: string) => text.match(/.+/g)?.map((line) => JSON.parse(line)) ?? []
+}
+
+const [REJECTED_BY_GUARD, ASK, STOP] = [0, 5, 9]
+
+/** Connects to a route that answers each number with the sum so far. */
+async function connectToAdder (t: Test, codec: object) {
+  const ends: unknown[] = []
+  const server = await startUntyped(t, {
+    websocketOptions: { codec: codec as never },
+    schema: { websocket: { receive: Type.Integer(), send: {}, answer: {} } },
+    websocketHandler: {
+      init: (_args, ws) => ws.ok(0),
+      guard: (n: number, sum: number, ws: any) =>
+        n === REJECTED_BY_GUARD ? ws.push('rejected') : ws.ok(sum + n),
+      async handleIn (n, sum, ws) {
+        if (n === STOP) return ws.stop('normal')
+        if (n === ASK) return ws.push([[sum, await ws.ask({})]])
+        await Promise.resolve()
+        return ws.push(sum)
       },
-      packed: { opcode: 'binary', decodeAll: decodeMulti, encode },
-      promises: { ...json, decodeAll: () => [Promise.reject(new Error('late'))] },
-      promise: { ...json, decodeAll: async () => { throw new Error('late') } },
-      one: { ...json, decodeAll: JSON.parse }
-    })) {
-      addUntyped(app, {
-        [`/${path}`]: {
-          websocketOptions: { codec: codec as never },
-          schema: { websocket: { receive: Type.Integer(), send: {}, answer: {} } },
-          websocketHandler: {
-            init: (_args, ws) => ws.ok(0),
-            guard: (n: number, sum: number, ws: any) => n === 0 ? ws.push('zero') : ws.ok(sum + n),
-            async handleIn (n, sum, ws) {
-              if (n === 9) return ws.stop('normal')
-              if (n === 5) return ws.push([[sum, await ws.ask({})]])
-              await Promise.resolve()
-              return ws.push(sum)
-            },
-            handleInvalid: ({ kind, message = '' }, _sum, ws) => ws.push(`${kind} ${message}`),
-            terminate: ({ error }, sum) => said.push([path, sum, error?.code ?? error?.name])
-          }
-        }
-      })
+      handleInvalid: ({ kind, message = '' }, _sum, ws) => ws.push(`${kind} ${message}`),
+      terminate: ({ error }, sum) => ends.push([sum, error?.code ?? error?.name])
     }
   })
-  const lines = await connect(t, server.url('/lines'))
+  return { client: await connect(t, server.url('/')), ends }
+}
+
+void t.test('decodeAll: guards, validates and handles each message in order', async (t) => {
+  const { client } = await connectToAdder(t, jsonLines)
   for (const [frame, answers] of [
     ['', []],
     ['1\n2\n', [1, 3]],
-    ['0\n"x"\n4', ['zero', 'mismatch x', 7]],
+    [`${REJECTED_BY_GUARD}\n"x"\n4`, ['rejected', 'mismatch x', 7]],
     ['1\n{', ['undecodable ']],
     ['1\n'.repeat(16_385), ['undecodable ']]
   ] as const) {
-    lines.send(frame)
-    for (const answer of answers) t.strictSame(await lines.nextJson(), answer, frame)
+    client.send(frame)
+    for (const answer of answers) t.strictSame(await client.nextJson(), answer, frame.slice(0, 20))
   }
-  lines.send('5\n1')
-  const { ref } = await lines.nextJson<{ ref: string }>()
-  lines.send(`{"ref":"${ref}","ok":true}\n9\n1`)
-  t.strictSame(await lines.nextJson(), [12, { ok: true }], 'an answer may come with other messages')
-  t.equal(await lines.nextJson(), 13)
-  t.equal((await lines.closed).code, 1000)
-  const packed = await connect(t, server.url('/packed'))
-  packed.send(Buffer.concat([encode(1), encode(2)]))
-  t.strictSame([await packed.next(), await packed.next()].map((data) => decode(data as Buffer)), [1, 3])
-  packed.close()
-  await packed.closed
-  for (const path of ['promises', 'promise', 'one']) {
-    t.equal((await endAfter(t, server.url(`/${path}`), '1')).code, 1011, path)
-  }
-  t.strictSame(said, [
-    ['lines', 22, undefined], ['packed', 3, undefined], ['promises', 0, 'FST_WEBSOCK_ASYNC'],
-    ['promise', 0, 'FST_WEBSOCK_ASYNC'], ['one', 0, 'TypeError']
-  ])
 })
 
-void t.test('a codec for each subprotocol requires one of them', async (t) => {
+void t.test('decodeAll: an answer may share a frame with other messages', async (t) => {
+  const { client } = await connectToAdder(t, jsonLines)
+  const { ref } = await client.askJson<{ ref: string }>(`${ASK}\n1`)
+  client.send(`{"ref":"${ref}","ok":true}\n2`)
+  t.strictSame(await client.nextJson(), [5, { ok: true }])
+  t.strictSame([await client.nextJson(), await client.nextJson()], [6, 8])
+})
+
+void t.test('decodeAll: the rest of a frame is dropped after ws.stop', async (t) => {
+  const { client, ends } = await connectToAdder(t, jsonLines)
+  client.send(`${STOP}\n1`)
+  t.equal((await client.closed).code, 1000)
+  t.strictSame(ends, [[STOP, undefined]])
+})
+
+void t.test('decodeAll: may return a generator', async (t) => {
+  const { client } = await connectToAdder(t, { opcode: 'binary', decodeAll: decodeMulti, encode })
+  client.send(Buffer.concat([encode(1), encode(2)]))
+  t.equal(decode(await client.next() as Buffer), 1)
+  t.equal(decode(await client.next() as Buffer), 3)
+})
+
+void t.test('decodeAll: closes with 1011 for a promise or a non-iterable', async (t) => {
+  for (const [decodeAll, error] of [
+    [() => [Promise.reject(new Error('late'))], 'FST_WEBSOCK_ASYNC'],
+    [async () => { throw new Error('late') }, 'FST_WEBSOCK_ASYNC'],
+    [JSON.parse, 'TypeError']
+  ] as const) {
+    const { client, ends } = await connectToAdder(t, { ...json, decodeAll })
+    client.send('1')
+    t.equal((await client.closed).code, 1011)
+    t.strictSame(ends, [[0, error]])
+  }
+})
+
+void t.test('each client gets messages in the codec of its subprotocol', async (t) => {
   const room = topic<{ Message: object }>('kept', { keep: { messages: 9, ms: 9_999 } })
   const server = await startUntyped(t, {
     websocketOptions: { codec: { 'a.json': json, 'a.msgpack': messagePack }, compress: true },
@@ -281,6 +296,14 @@ void t.test('a codec for each subprotocol requires one of them', async (t) => {
   for (const next of clients) t.strictSame(await next(), { n: 1 })
   await server.app.websock.broadcast(room, { n: 2 })
   for (const next of clients) t.match(await next(), { n: 2, position: String })
+})
+
+void t.test('a map of codecs rejects a client that offers none of them', async (t) => {
+  const server = await startUntyped(t, {
+    websocketOptions: { codec: { 'a.json': json } },
+    schema: { websocket: { send: B } },
+    websocketHandler: {}
+  })
   await t.rejects(connect(t, server.url('/'), { protocols: ['other'] }), /400/)
 })
 

@@ -8,7 +8,7 @@ const corp = /@corp\.example$/
 const strict = { coerceTypes: false, useDefaults: false, removeAdditional: false }
 const email = { type: 'object', properties: { to: { type: 'string', format: 'email' } } }
 
-void t.test('messages are compiled with the options of the application', async (t) => {
+void t.test('message schemas use the ajv and serializerOpts of the app', async (t) => {
   const to = { type: 'string', format: 'email', example: 'x' }
   const receive = { type: 'object', properties: { to, n: { type: 'integer', default: 1 } } }
   const send = { type: 'object', properties: { v: { type: 'integer' }, ok: { type: 'string' } } }
@@ -17,11 +17,11 @@ void t.test('messages are compiled with the options of the application', async (
   }
   for (const [schema, ajv] of [
     [receive, { customOptions: { keywords: ['example'] }, onCreate }],
-    // Its formats override those of Fastify.
+    // The app's formats override those of ajv-formats.
     [email, { customOptions: { formats: { email: corp } } }],
     [email, { customOptions: { ...strict, formats: { email: corp } } }]
   ] as const) {
-    // Whatever other routes exist.
+    // A REST route with a schema makes Fastify create its default compiler.
     for (const others of [{}, { '/http': { querystring: { type: 'object' } } }]) {
       const server = await startServer(t, (app) => {
         for (const [path, schema] of Object.entries(others)) app.get(path, { schema }, () => ({}))
@@ -45,7 +45,7 @@ void t.test('messages are compiled with the options of the application', async (
   }
 })
 
-void t.test('a value that JSON cannot hold is an error anywhere in a message', async (t) => {
+void t.test('closes with 1011 for a function or symbol in a declared field', async (t) => {
   const values: Record<string, unknown> = {
     fn: () => {},
     symbol: Symbol('s'),
@@ -67,7 +67,7 @@ void t.test('a value that JSON cannot hold is an error anywhere in a message', a
   }
 })
 
-void t.test('the error of a message that cannot be sent names the message', async (t) => {
+void t.test('the error for an unsendable message names its discriminator', async (t) => {
   const errors: string[] = []
   const send = Type.Union(['a', 'b'].map((event) =>
     Type.Object({ event: Type.Literal(event), n: Type.Integer() })))

@@ -50,7 +50,7 @@ void t.test('a codec that returns a promise closes with 1011, and is logged', as
   }
 })
 
-void t.test('a codec that throws an unreadable value fails like with any other', async (t) => {
+void t.test('a codec may throw a value that cannot be inspected', async (t) => {
   const thrown = [
     unreadable, new Proxy({}, { get: trap, getPrototypeOf: trap }), undefined,
     Object.defineProperty(new Error('x'), 'message', { get: trap })
@@ -64,7 +64,7 @@ void t.test('a codec that throws an unreadable value fails like with any other',
   }
 })
 
-void t.test('a ping carries text, any buffer or any view of one, of up to 125 bytes', async (t) => {
+void t.test('pingFrame accepts text, buffers and views of up to 125 bytes', async (t) => {
   const bytes = Uint8Array.from({ length: 8 }, (_, n) => n)
   const shared = new SharedArrayBuffer(8)
   new Uint8Array(shared).set(bytes)
@@ -76,12 +76,9 @@ void t.test('a ping carries text, any buffer or any view of one, of up to 125 by
     [new DataView(buffer, 2, 3), all.subarray(2, 5)],
     [new Uint16Array(buffer, 2, 2), all.subarray(2, 6)], [new ArrayBuffer(125), Buffer.alloc(125)]
   ]
-  const tooLong = [new ArrayBuffer(126), new DataView(new ArrayBuffer(200)), 'é'.repeat(63)]
-  const refused = [...tooLong, 5, null, {}, [1], Object.create(Uint8Array.prototype)]
   const server = await startRoute(t, {
     handleIn ({ data }, _state, ws) {
       const n = Number(data)
-      if (n < 0) return ws.push(pingFrame(refused[-n - 1]))
       return ws.push([pingFrame(pings[n]?.[0]), `sent ${n}`])
     }
   })
@@ -90,14 +87,22 @@ void t.test('a ping carries text, any buffer or any view of one, of up to 125 by
   client.socket.on('ping', (data: Buffer) => seen.push(data))
   for (const n of pings.keys()) t.equal(await client.ask(`${n}`), `sent ${n}`)
   t.strictSame(seen, pings.map(([, sent]) => sent))
-  for (const n of refused.keys()) {
-    t.strictSame(await endAfter(t, server.url('/'), `${-n - 1}`), failed, `refused ${n}`)
+})
+
+void t.test('a ping that is too long or of another type closes with 1011', async (t) => {
+  const tooLong = [new ArrayBuffer(126), new DataView(new ArrayBuffer(200)), 'é'.repeat(63)]
+  const invalid = [...tooLong, 5, null, {}, [1], Object.create(Uint8Array.prototype)]
+  const server = await startRoute(t, {
+    handleIn: ({ data }, _state, ws) => ws.push(pingFrame(invalid[Number(data)]))
+  })
+  for (const n of invalid.keys()) {
+    t.strictSame(await endAfter(t, server.url('/'), `${n}`), failed, `invalid ping ${n}`)
     const message = n < tooLong.length ? /at most 125 bytes/ : /takes a string, a buffer/
     t.match(server.logs.at(-1), { err: { code: 'FST_WEBSOCK_UNSENDABLE', message } })
   }
 })
 
-void t.test('the error of an invalid message is created when it is read', async (t) => {
+void t.test('the error of an invalid message is created lazily', async (t) => {
   const problems: InvalidMessage[] = []
   const { stackTraceLimit } = Error
   const server = await startUntyped(t, {

@@ -15,7 +15,7 @@ const handleIn = callback
 const guard = callback
 const say = { event: { say: callback } }
 
-/** What a route declares, and a part of its error. Without one it is accepted. */
+/** A handler, its `receive` schema, and the start of the expected error, if any. */
 type Row = readonly [handler: object, receive?: object | undefined, text?: string]
 
 const UNHANDLED = '`schema.websocket.receive` is declared, but nothing handles its messages: add '
@@ -68,7 +68,7 @@ const ROWS: readonly Row[] = [
   [{ on: say }, { $ref: 'shared#' }]
 ]
 
-void t.test('what `receive` declares must be handled, or the start fails', async (t) => {
+void t.test('startup fails unless the handler covers the `receive` schema', async (t) => {
   for (const [websocketHandler, receive, text] of ROWS) {
     const { app } = buildApp(t)
     await app.register(websock)
@@ -131,7 +131,7 @@ void t.test('a message without a callback is logged once, also with a guard', as
   }
 })
 
-void t.test('`on` has callbacks for numbers and booleans, as keys of an object', async (t) => {
+void t.test('`on` dispatches on numbers and booleans', async (t) => {
   const member = (op: unknown): object =>
     ({ type: 'object', required: ['op'], properties: { op: { const: op } } })
   const answer = (text: string) => (_op: unknown, _state: unknown, ws: any) => ws.push(text)
@@ -147,7 +147,7 @@ void t.test('`on` has callbacks for numbers and booleans, as keys of an object',
   }
 })
 
-void t.test('a schema outside of `schema.websocket` is reported at start', async (t) => {
+void t.test('a schema outside of `schema.websocket` is logged at startup', async (t) => {
   const { logs } = await startServer(t, (app) => {
     const schema = { receive: Say } as object
     app.get('/', { schema, websocketHandler: { handleIn () {} } })

@@ -40,7 +40,7 @@ function startValidator (t: Teardown, receive: object, { prepare, fastify = {}, 
 
 type Verdicts = ReadonlyArray<readonly [message: unknown, verdict: string]>
 
-/** Sends each message and checks its answer. `no`: any error. */
+/** Sends each message and compares the verdict: `ok`, an error message, or `no` for any error. */
 async function checkVerdicts (t: Test, server: TestServer, verdicts: Verdicts, name = '') {
   const client = await connect(t, server.url('/'))
   for (const [message, verdict] of verdicts) {
@@ -65,7 +65,7 @@ void t.test('a union may have `required` and `discriminator`, also in strict mod
   ])
 })
 
-void t.test('the discriminating field selects the callback of `on`, or handleIn', async (t) => {
+void t.test('the discriminator selects a callback of `on`, or else handleIn', async (t) => {
   const answer = (name: string) => (message: unknown, _state: unknown, ws: any) =>
     ws.push([[name, message]])
   const event = { say: answer('say'), flip: answer('flip'), flop: answer('flop') }
@@ -132,7 +132,7 @@ const { Object: Obj, Literal: Lit, Tuple, Union, String: Text, Integer } = Type
 const Payload = Obj({ id: Text() })
 const is = (type: string, path = '') => `message${path} must be ${type}`
 
-/** Unions that are told apart by something else than a text in a field. */
+/** Unions whose discriminator is not a string in a top-level field. */
 const BY_LITERAL: ReadonlyArray<readonly [receive: object, verdicts: Verdicts]> = [
   [Union([0, -1, 6].map((op) => Obj({ op: Lit(op), d: op === 6 ? Payload : Text() }))), [
     [{ op: 0, d: '' }, 'ok'],
@@ -159,7 +159,7 @@ const BY_LITERAL: ReadonlyArray<readonly [receive: object, verdicts: Verdicts]> 
     [[4], 'message must NOT have fewer than 3 items'],
     [[], is('one of 2, 3, 4', '/0')], [{ 0: 4 }, is('array')], [null, is('one of 2, 3, 4', '/0')]
   ]],
-  // The requests of OBS: the field is in a part of the message.
+  // The requests of OBS: the discriminator is nested.
   [Union([
     Obj({ op: Lit(1), d: Payload }), Obj({ op: Lit(6), d: Obj({ type: Lit('A'), id: Text() }) }),
     Union([Obj({ op: Lit(6), d: Obj({ type: Lit('B'), n: Integer() }) }), Obj({ op: Lit(8) })])
@@ -171,17 +171,17 @@ const BY_LITERAL: ReadonlyArray<readonly [receive: object, verdicts: Verdicts]> 
   [Union([Tuple([Tuple([Lit(1), Text()])]), Tuple([Tuple([Lit(2), Integer()])])]), [
     [[[1, 1]], is('string', '/0/1')], [[[2, 'x']], is('integer', '/0/1')], [[[2, 1]], 'ok']
   ]],
-  // The first item may be missing, so it tells nothing apart.
+  // The first item may be missing, so it is not a discriminator.
   [{ anyOf: [1, 2].map((only) => ({ type: 'array', items: [{ const: only }] })) }, [[[], 'ok']]]
 ]
 
-void t.test('numbers, booleans, items and parts tell messages apart, too', async (t) => {
+void t.test('a discriminator may be a number, boolean, item or nested field', async (t) => {
   for (const [receive, verdicts] of BY_LITERAL) {
     await checkVerdicts(t, await startValidator(t, receive), verdicts)
   }
 })
 
-void t.test('a compiler that knows schemas by symbols, such as TypeBox, gets them', async (t) => {
+void t.test('parts of a union keep the symbols that TypeBox relies on', async (t) => {
   const kind = Symbol('kind')
   const object = (properties: object): object =>
     ({ [kind]: 'Object', type: 'object', required: Object.keys(properties), properties })
@@ -197,7 +197,8 @@ void t.test('a compiler that knows schemas by symbols, such as TypeBox, gets the
     })
   }
   const unions = seen.filter((schema) => 'anyOf' in schema)
-  t.strictSame(unions.map((schema) => [kind in schema, '$id' in schema]), [[true, false], [true, true]])
+  t.strictSame(unions.map((schema) => kind in schema), [true, true])
+  t.strictSame(unions.map((schema) => '$id' in schema), [false, true])
 })
 
 void t.test('only the selected member of a discriminated union is tried', async (t) => {
@@ -264,7 +265,7 @@ const UNIONS: Readonly<Record<string, readonly [receive: object, verdicts: Verdi
   ]
 }
 
-void t.test('a union without a discriminating field accepts what a member accepts', async (t) => {
+void t.test('any union accepts exactly what JSON Schema says it does', async (t) => {
   for (const [name, [receive, verdicts]] of Object.entries(UNIONS)) {
     await checkVerdicts(t, await startValidator(t, receive), verdicts, name)
   }

@@ -22,10 +22,10 @@ async function ask (t: Teardown, server: TestServer, frame: string | Uint8Array)
   return await Promise.race([client.next(), client.closed]).catch(async () => await client.closed)
 }
 
-const refused: Closed = { code: 1007, reason: 'message cannot be decoded' }
+const undecodable: Closed = { code: 1007, reason: 'message cannot be decoded' }
 const mismatch: Closed = { code: 1008, reason: 'message does not match' }
 
-void t.test('a valid message is not changed, others close with 1007 or 1008', async (t) => {
+void t.test('validates without coercing, stripping or filling in defaults', async (t) => {
   const s = Type.Optional(Type.String({ default: 'filled' }))
   const server = await startEcho(t, Type.Object({ n: Type.Integer(), s }))
   const more = '{"n":1,"more":{"a":[null]}}'
@@ -36,23 +36,30 @@ void t.test('a valid message is not changed, others close with 1007 or 1008', as
     ...['{"n":"1"}', '{"n":true}', '{"n":null}', '{"n":1,"s":2}', '[{"n":1}]', 'null', '"n"']
       .map((text) => [text, mismatch] as const),
     ...['', '{"n":1', '{"n":1}{"n":1}', Buffer.from('{"n":1}'), Buffer.alloc(0)]
-      .map((data) => [data, refused] as const)
+      .map((data) => [data, undecodable] as const)
   ] as const) t.strictSame(await ask(t, server, frame), answer, `${typeof frame} ${frame}`)
   t.equal(server.logs.length, 0, 'an invalid message is not logged as a warning')
-  const strict = Type.Object({ n: Type.Integer() }, { additionalProperties: false })
-  t.strictSame(await ask(t, await startEcho(t, strict), more), mismatch, 'where the schema says so')
 })
 
-void t.test('keys that poison prototypes are refused or removed, as in Fastify', async (t) => {
+void t.test('a strict schema rejects unknown properties', async (t) => {
+  const strict = Type.Object({ n: Type.Integer() }, { additionalProperties: false })
+  t.strictSame(await ask(t, await startEcho(t, strict), '{"n":1,"more":2}'), mismatch)
+})
+
+void t.test('protects against prototype poisoning, as Fastify does', async (t) => {
   const proto = '{"a":{"__proto__":{"x":1}}}'
   const escaped = '{"a":{"\\u005f_proto__":{"x":1}}}'
   const constructor = '{"a":{"constructor":{"prototype":{"x":1}}}}'
   const harmless = '{"constructor":null,"a":{"constructor":{"name":"x"}}}'
   const clean = '{"a":{}}'
   for (const [fastify, answers] of [
-    [{}, [[proto, refused], [escaped, refused], [constructor, refused], [harmless, harmless]]],
-    [{ onProtoPoisoning: 'remove' }, [[proto, clean], [escaped, clean], [constructor, refused]]],
-    [{ onConstructorPoisoning: 'remove' }, [[proto, refused], [constructor, clean]]],
+    [{}, [
+      [proto, undecodable], [escaped, undecodable], [constructor, undecodable], [harmless, harmless]
+    ]],
+    [{ onProtoPoisoning: 'remove' }, [
+      [proto, clean], [escaped, clean], [constructor, undecodable]
+    ]],
+    [{ onConstructorPoisoning: 'remove' }, [[proto, undecodable], [constructor, clean]]],
     [{ onProtoPoisoning: 'ignore', onConstructorPoisoning: 'ignore' }, [
       [proto, proto], [constructor, constructor]
     ]]
@@ -157,7 +164,7 @@ const UNSENDABLE: ReadonlyArray<readonly [send: object, messages: unknown[]]> = 
   ].flatMap((lost): Array<[object, unknown[]]> => [[any, [lost]], [Type.Object({}), [lost]]])
 ]
 
-void t.test("a send schema strips; what it cannot serialize is the handler's error", async (t) => {
+void t.test("a message is sent stripped, or closes with 1011 if it's unsendable", async (t) => {
   for (const [send, messages, sent] of [...SENT, ...UNSENDABLE]) {
     const reasons: unknown[] = []
     const server = await startUntyped(t, {

@@ -32,8 +32,8 @@ function declare (app: App | FastifyInstance, schema: unknown, more: object = {}
 }
 
 /**
- * The result that every provider must have: validated, not coerced, no default, unknown properties
- * removed when sent.
+ * With every provider, received messages are validated without coercion or defaults, and sent ones
+ * are stripped.
  */
 async function checkProvider (t: Test, url: string): Promise<void> {
   const client = await connect(t, url)

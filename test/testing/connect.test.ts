@@ -52,33 +52,50 @@ async function build (t: Test, more = {}) {
   return app
 }
 
-void t.test('an app that does not listen is started; messages have types', async (t) => {
-  const onRequest = async (_request: unknown, reply: FastifyReply): Promise<void> => {
-    reply.header('set-cookie', 'a=1')
-  }
-  const app = await build(t, { onRequest })
-  const [client, other] = await Promise.all([
-    connect<typeof route>(app, '/?nick=ann', { subprotocols: ['v1'] }),
-    connect<typeof route>(app, '/?nick=bob')
-  ])
+void t.test('starts an app that is not listening, once for concurrent calls', async (t) => {
+  const app = await build(t)
+  const clients = await Promise.all([connect(app, '/?nick=ann'), connect(app, '/?nick=bob')])
   t.match(app.server.address(), { address: '127.0.0.1' })
-  const hello: { event: 'hello', nick: string } = await client.next('hello')
-  t.strictSame(hello, { event: 'hello', nick: 'ann' })
-  t.strictSame([client.subprotocol, other.subprotocol], ['v1', null])
-  t.strictSame(client.headers['set-cookie'], ['a=1'])
-  t.strictSame(await client.next(), { event: 'said', text: 'at once' })
-  client.send({ event: 'say', text: 'hi' })
-  // @ts-expect-error -- no message of the route
-  client.send({ event: 'say', txt: 'hi' })
-  t.match(await client.nextWhere((message) => message.event === 'said'), { text: 'hi' })
-  t.match(await client.closed, { code: 1008 })
-  t.strictSame(client.received.length, 3)
-  t.strictSame(await other.close(4001, 'enough'), { code: 4001, reason: 'enough' })
+  t.strictSame(clients.map(({ refused }) => refused), [undefined, undefined])
+})
+
+void t.test('rejects for an app that has been closed', async (t) => {
+  const app = await build(t)
+  await connect(app, '/?nick=ann')
   await app.close()
   await t.rejects(connect(app, '/'), { code: 'FST_ERR_REOPENED_CLOSE_SERVER' })
 })
 
-void t.test('next takes the wanted message and leaves the others in order', async (t) => {
+void t.test('exposes the headers and the subprotocol of the handshake', async (t) => {
+  const onRequest = async (_request: unknown, reply: FastifyReply): Promise<void> => {
+    reply.header('set-cookie', 'a=1')
+  }
+  const app = await build(t, { onRequest })
+  await using client = await connect(app, '/?nick=ann', { subprotocols: ['v1'] })
+  await using other = await connect(app, '/?nick=bob')
+  t.strictSame([client.subprotocol, other.subprotocol], ['v1', null])
+  t.strictSame(client.headers['set-cookie'], ['a=1'])
+})
+
+void t.test('sends and receives the typed messages of a route', async (t) => {
+  await using client = await connect<typeof route>(await build(t), '/?nick=ann')
+  const hello: { event: 'hello', nick: string } = await client.next('hello')
+  t.strictSame(hello, { event: 'hello', nick: 'ann' })
+  t.strictSame(await client.next(), { event: 'said', text: 'at once' })
+  client.send({ event: 'say', text: 'hi' })
+  // @ts-expect-error -- not a message of the route
+  client.send({ event: 'say', txt: 'hi' })
+  t.match(await client.nextWhere((message) => message.event === 'said'), { text: 'hi' })
+  t.match(await client.closed, { code: 1008 })
+  t.equal(client.received.length, 3)
+})
+
+void t.test('close resolves with the code and reason', async (t) => {
+  await using client = await connect<typeof route>(await build(t), '/?nick=ann')
+  t.strictSame(await client.close(4001, 'enough'), { code: 4001, reason: 'enough' })
+})
+
+void t.test('next returns the matching message and leaves the others in order', async (t) => {
   const app = await build(t)
   await using client = await connect<typeof route>(app, '/?nick=ann')
   for (const text of ['1', '2', '3']) client.send({ event: 'say', text })
@@ -91,7 +108,7 @@ void t.test('next takes the wanted message and leaves the others in order', asyn
   await client.silence(20)
 })
 
-void t.test('a wait that fails rejects in time, with the transcript', async (t) => {
+void t.test('a wait that times out rejects with the transcript and the stack', async (t) => {
   const app = await build(t)
   const client = await connect<typeof route>(app, '/?nick=ann', { timeoutMs: 500 })
   t.teardown(() => client.socket.destroy())
@@ -104,6 +121,10 @@ void t.test('a wait that fails rejects in time, with the transcript', async (t) 
   const late = (await client.closed.catch((error: Error) => error)) as Error
   t.match(late.message, /the connection did not end within 500 ms/)
   t.match(late.stack, /connect\.test\.ts/)
+})
+
+void t.test('waits and sends fail as soon as the connection has closed', async (t) => {
+  await using client = await connect<typeof route>(await build(t), '/?nick=ann')
   await client.next()
   await client.next()
   const silent = client.silence(20_000)
@@ -116,21 +137,25 @@ void t.test('a wait that fails rejects in time, with the transcript', async (t) 
   t.strictSame(await client.close(), { code: 4000, reason: 'bye' })
 })
 
-void t.test('a refusal is a value', async (t) => {
+void t.test('a rejected upgrade resolves, with the HTTP response', async (t) => {
   const app = await build(t)
   await using client = await connect<typeof route>(app, '/?nick=')
   t.match(client.refused, { statusCode: 400, headers: { 'content-type': /json/ } })
   t.match(client.refused?.json(), { message: /nick/ })
-  await t.rejects(client.next(), /the upgrade was refused\. So far:\n +\d+ ms {2}refused: 400 {/)
-  await t.rejects(client.silence(1), /refused/)
-  await t.rejects(client.closed, /refused/)
-  t.throws(() => client.send({ event: 'leave' }), /refused/)
   const headers = { origin: 'http://evil.example' }
   t.match((await connect(app, '/nowhere')).refused, { statusCode: 404 })
   t.match((await connect(app, '/?nick=a', { headers })).refused, { statusCode: 403 })
 })
 
-void t.test('raw frames, pings both ways, long and fragmented messages', async (t) => {
+void t.test('waits and sends fail after a rejected upgrade', async (t) => {
+  await using client = await connect<typeof route>(await build(t), '/?nick=')
+  await t.rejects(client.next(), /the upgrade was refused\. So far:\n +\d+ ms {2}refused: 400 {/)
+  await t.rejects(client.silence(1), /refused/)
+  await t.rejects(client.closed, /refused/)
+  t.throws(() => client.send({ event: 'leave' }), /refused/)
+})
+
+async function buildWithRawRoutes (t: Test) {
   const app = await build(t)
   app.get('/raw', { websocketHandler: echo })
   app.get('/ping', {
@@ -139,13 +164,23 @@ void t.test('raw frames, pings both ways, long and fragmented messages', async (
       handleControl: ({ data }, _state, ws) => ws.push(data)
     }
   })
-  await using client = await connect<typeof route>(app, '/?nick=ann')
+  return app
+}
+
+void t.test('sends a ping', async (t) => {
+  await using client = await connect<typeof route>(await build(t), '/?nick=ann')
   client.ping('12345')
   t.strictSame(await client.next('pong'), { event: 'pong', bytes: 5 })
+})
+
+void t.test('sendRaw sends invalid input', async (t) => {
+  await using client = await connect<typeof route>(await build(t), '/?nick=ann')
   client.sendRaw('{')
   t.strictSame(await client.closed, { code: 1007, reason: 'message cannot be decoded' })
+})
 
-  await using raw = await connect(app, '/raw', { codec: 'raw' })
+void t.test('the raw codec carries text and bytes of every length class', async (t) => {
+  await using raw = await connect(await buildWithRawRoutes(t), '/raw', { codec: 'raw' })
   for (const length of [0, 125, 126, 65_535, 65_536, 300_000]) {
     raw.sendRaw('é'.repeat(length / 2))
     t.equal(await raw.next(), 'é'.repeat(length / 2))
@@ -154,23 +189,35 @@ void t.test('raw frames, pings both ways, long and fragmented messages', async (
   }
   raw.send('text')
   t.equal(await raw.next(), 'text')
-  await using pinged = await connect(app, '/ping', { codec: 'raw' })
+})
+
+void t.test("answers the server's pings", async (t) => {
+  await using pinged = await connect(await buildWithRawRoutes(t), '/ping', { codec: 'raw' })
   t.equal(String(await pinged.next()), 'you')
-  await using wrong = await connect(app, '/ping')
+})
+
+void t.test('drops the connection for a frame with the wrong opcode', async (t) => {
+  await using wrong = await connect(await buildWithRawRoutes(t), '/ping')
   t.match(await wrong.closed, { code: 1006 })
   t.match(wrong.transcript, /not understood: a binary frame, but the codec reads text \(option/)
-  await using text = await connect(app, '/raw')
+})
+
+void t.test('by default, text that is not JSON arrives as a string', async (t) => {
+  await using text = await connect(await buildWithRawRoutes(t), '/raw')
   for (const data of ['hello', '{"event":', '{"event":"said"}']) text.sendRaw(data)
-  t.equal(await text.next(), 'hello', 'a text that is no JSON comes as it is')
+  t.equal(await text.next(), 'hello')
   t.equal(await text.next(), '{"event":')
   t.strictSame(await text.next('said'), { event: 'said' })
+})
+
+void t.test('rejects text that an explicit codec cannot decode', async (t) => {
   const codec = { opcode: 'text', encode: JSON.stringify, decode: JSON.parse } as const
-  await using noJson = await connect(app, '/raw', { codec })
+  await using noJson = await connect(await buildWithRawRoutes(t), '/raw', { codec })
   noJson.sendRaw('hello')
   await t.rejects(noJson.next(), /not understood: .*hello.* \(option `codec`\)\n/)
 })
 
-void t.test('an upgrade without an answer rejects in time', { timeout: 20_000 }, async (t) => {
+void t.test('rejects when the upgrade gets no response', { timeout: 20_000 }, async (t) => {
   const app = await build(t, { onRequest: () => {} })
   t.match(await connect(app, '/', { timeoutMs: 50 }).catch((error: Error) => error), {
     code: 'FST_WEBSOCK_UNEXPECTED',
@@ -179,7 +226,7 @@ void t.test('an upgrade without an answer rejects in time', { timeout: 20_000 },
   })
 })
 
-void t.test('invalid bytes end the connection; fragments are joined', async (t) => {
+void t.test('reassembles fragments and rejects invalid frames', async (t) => {
   const answers = [
     [[0x01, 1, 0x22, 0x00, 1, 0x61, 0x80, 1, 0x22], '"a"'],
     [[0xc1, 0], /reserved bit/],

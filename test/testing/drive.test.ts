@@ -69,12 +69,22 @@ async function build (t: Test) {
   return app
 }
 
-void t.test('each step resolves with its messages; the state can be read', async (t) => {
+void t.test('passes params and query to init, converted as in a real request', async (t) => {
   await using driven = await drive(counter, { params, query: { tag: ['x', 'y'], from: 5 } })
   const { step, n }: { step: number, n: number } = driven.state
-  t.strictSame({ step, n }, { step: 2, n: 5 }, 'params are converted, as those of a URL are')
+  t.strictSame({ step, n }, { step: 2, n: 5 })
   t.strictSame(driven.sent, [{ event: 'hello', text: 'a b/c x,y 127.0.0.1' }])
-  t.strictSame(await driven.receive({ event: 'add', n: 3 }), [{ event: 'sum', n: 8 }])
+  t.equal(driven.end, undefined)
+})
+
+void t.test('fills in the defaults of the query string', async (t) => {
+  await using driven = await drive(counter, { params })
+  t.equal(driven.state.n, 0)
+})
+
+void t.test('each step resolves with the messages that it caused', async (t) => {
+  await using driven = await drive(counter, { params })
+  t.strictSame(await driven.receive({ event: 'add', n: 3 }), [{ event: 'sum', n: 3 }])
   t.strictSame(await driven.post('late'), [{ event: 'late' }])
   t.strictSame(await driven.ping('x'), [{ event: 'ping' }])
   t.strictSame(await driven.drain({ timeoutMs: 7 }), [{ event: 'drain', n: 7 }])
@@ -83,33 +93,46 @@ void t.test('each step resolves with its messages; the state can be read', async
   t.strictSame(await driven.presence({ topic: 'a', joins, leaves: [] }), [
     { event: 'joined', text: 'ann' }
   ])
+})
+
+void t.test('settled returns the messages of a broadcast', async (t) => {
+  await using driven = await drive(counter, { params })
   driven.app.websock.broadcast(params.room, { event: 'news' })
   t.strictSame(await driven.settled(), [{ event: 'news' }])
-  t.equal(driven.end, undefined)
-  // @ts-expect-error -- no info of the route
+})
+
+void t.test('post checks the type of an info only at compile time', async (t) => {
+  await using driven = await drive(counter, { params })
+  // @ts-expect-error -- not an info of the route
   t.strictSame(await driven.post('other'), [{ event: 'other' }])
 })
 
-void t.test('a diff of presence says who is new and who is gone', async (t) => {
-  const told: string[] = []
+void t.test('presence fills in first and last where they are missing', async (t) => {
+  const marks: object[] = []
   await using driven = await drive({
     websocketHandler: {
       handlePresence ({ joins, leaves }: PresenceDiff) {
-        told.push(String(JSON.stringify([joins, leaves]).match(/(?<=t":)\w+/g)))
+        marks.push(...joins.map(({ first }) => ({ first })), ...leaves.map(({ last }) => ({ last })))
       }
     }
   })
-  const ann = (all: string) => [...all].map((address) => ({ key: 'ann', meta: null, address }))
-  for (const [joins, leaves] of [['1', ''], ['2', ''], ['1', '1'], ['', '1'], ['', '2']] as const) {
-    await driven.presence({ topic: 'room', joins: ann(joins), leaves: ann(leaves) })
+  const phone = { key: 'ann', meta: null, address: 'phone' }
+  const laptop = { key: 'ann', meta: null, address: 'laptop' }
+  for (const [joins, leaves, expected] of [
+    [[phone], [], [{ first: true }]],
+    [[laptop], [], [{ first: false }]],
+    [[phone], [phone], [{ first: false }, { last: false }]],
+    [[], [phone], [{ last: false }]],
+    [[], [laptop], [{ last: true }]],
+    [[{ ...phone, first: false }], [], [{ first: false }]]
+  ] as const) {
+    await driven.presence({ topic: 'room', joins, leaves })
+    t.strictSame(marks.splice(0), expected)
   }
-  await driven.presence({ topic: 'room', joins: [{ ...ann('3')[0]!, first: false }], leaves: [] })
-  t.strictSame(told, ['true', 'false', 'false,false', 'false', 'true', 'false'])
 })
 
-void t.test('advance moves the time, timer by timer', async (t) => {
+void t.test('advance fires due timers in order, including those that they set', async (t) => {
   await using driven = await drive(counter, { params })
-  t.equal(driven.state.n, 0, 'defaults are filled in')
   t.strictSame(await driven.advance(999), [])
   t.strictSame(await driven.advance(1), [{ event: 'tick' }])
   t.strictSame(await driven.receive({ event: 'later' }), [])
@@ -117,14 +140,22 @@ void t.test('advance moves the time, timer by timer', async (t) => {
     { event: 'late' }, { event: 'later still' }, { event: 'tick' }, { event: 'tick' }
   ])
   t.equal(driven.state.n, 6)
+})
+
+void t.test('advance fires no timers after the connection has closed', async (t) => {
+  await using driven = await drive(counter, { params })
   t.strictSame(await driven.receive({ event: 'stop' }), [{ event: 'bye' }])
-  t.strictSame(await driven.advance(10_000), [], 'timers end with the connection')
+  t.strictSame(await driven.advance(10_000), [])
+})
+
+void t.test('advance rejects a negative or infinite duration', async (t) => {
+  await using driven = await drive(counter, { params })
   for (const ms of [Infinity, NaN, -1]) {
     await t.rejects(driven.advance(ms), { code: 'FST_WEBSOCK_INVALID_OPTION' }, `${ms}`)
   }
 })
 
-void t.test('the end: its reason, its close frame and terminate', async (t) => {
+void t.test('reports the reason and the close frame when the server closes', async (t) => {
   const cases = [
     [{ event: 'stop' }, { type: 'normal' }, [4000, 'enough']],
     [{ event: 'throw' }, { type: 'error', error: { message: 'mine' }, code: 1011 }, [1011, '']],
@@ -137,22 +168,44 @@ void t.test('the end: its reason, its close frame and terminate', async (t) => {
     t.match(driven.end, end)
     t.strictSame(Object.values(await driven.closed), closed)
     t.match(ended, [end])
-    await t.rejects(driven.post('tick'), /the mailbox refused the info/)
-    await t.rejects(driven.gap({ ms: 1 }), /or the connection has ended/)
-    await t.rejects(driven.receive({ event: 'stop' }), /the connection has ended/)
   }
-  await using left = await drive(counter, { params })
-  await left.disconnect(4001, 'bye')
-  t.strictSame(left.end, { type: 'remote', code: 4001, reason: 'bye' })
-  await using cut = await drive(counter, { params })
-  await cut.cut()
-  t.strictSame(cut.end, { type: 'remote', code: 1006, reason: '' })
-  await using raw = await drive(counter, { params })
-  await raw.receiveRaw(Buffer.from('x'))
-  t.match(await raw.closed, { code: 1007 })
 })
 
-void t.test('the hooks of a given app run, and its connections share one time', async (t) => {
+void t.test('steps reject after the connection has closed', async (t) => {
+  await using driven = await drive(counter, { params })
+  await driven.receive({ event: 'stop' })
+  await t.rejects(driven.post('tick'), /the mailbox refused the info/)
+  await t.rejects(driven.gap({ ms: 1 }), /or the connection has ended/)
+  await t.rejects(driven.receive({ event: 'stop' }), /the connection has ended/)
+})
+
+void t.test('disconnect closes with a code and a reason', async (t) => {
+  await using driven = await drive(counter, { params })
+  await driven.disconnect(4001, 'bye')
+  t.strictSame(driven.end, { type: 'remote', code: 4001, reason: 'bye' })
+})
+
+void t.test('cut drops the connection without a close frame', async (t) => {
+  await using driven = await drive(counter, { params })
+  await driven.cut()
+  t.strictSame(driven.end, { type: 'remote', code: 1006, reason: '' })
+})
+
+void t.test('a step stops waiting for a blocked terminate after timeoutMs', async (t) => {
+  let release = (): void => {}
+  const terminate = (): Promise<void> => new Promise((resolve) => { release = resolve })
+  await using driven = await drive({ websocketHandler: { terminate } }, { timeoutMs: 500 })
+  await t.resolves(driven.disconnect())
+  release()
+})
+
+void t.test('receiveRaw sends a frame without encoding it', async (t) => {
+  await using driven = await drive(counter, { params })
+  await driven.receiveRaw(Buffer.from('x'))
+  t.match(await driven.closed, { code: 1007 })
+})
+
+void t.test('runs the hooks of a given app', async (t) => {
   const app = await build(t)
   await app.register(async (child) => {
     child.addHook('preHandler', async ({ headers }, reply) => {
@@ -164,9 +217,14 @@ void t.test('the hooks of a given app run, and its connections share one time', 
     drive(counter, { app, params }),
     /the upgrade of \/v1\/rooms\/a%20b%2Fc\/2 was refused: 401 who are you/
   )
-  const headers = { 'x-key': 'k' }
-  const one = await drive(counter, { app, params, headers })
-  const two = await drive(counter, { app, params, headers })
+  await t.resolves(drive(counter, { app, params, headers: { 'x-key': 'k' } }))
+})
+
+void t.test('the connections of one app share its topics, clock and shutdown', async (t) => {
+  const app = await build(t)
+  app.get('/:room/:step', counter)
+  const one = await drive(counter, { app, params })
+  const two = await drive(counter, { app, params })
   app.websock.broadcast(params.room, { event: 'news' })
   t.strictSame(await one.settled(), [{ event: 'news' }])
   await one.advance(1000)
@@ -175,30 +233,52 @@ void t.test('the hooks of a given app run, and its connections share one time', 
   t.strictSame([one.end, two.end], [{ type: 'shutdown' }, { type: 'shutdown' }])
 })
 
-void t.test('mistakes in a test are errors', async (t) => {
+void t.test('url selects one of several routes with the same options', async (t) => {
+  const route = defineWebsocketRoute({
+    websocketHandler: { init: ({ request }, ws) => ws.push(request.url) }
+  })
+  const app = await build(t)
+  app.get('/v1', route)
+  app.get('/v2', route)
+  t.strictSame((await drive(route, { app })).sent, ['/v1'])
+  t.strictSame((await drive(route, { app, url: '/v2' })).sent, ['/v2'])
+  await t.rejects(drive(route, { app, url: '/v3' }), /does not have this route at \/v3/)
+})
+
+void t.test('rejects invalid params', async (t) => {
   const tooLong = { room: 'much too long', step: 1 }
   await t.rejects(drive(counter, { params: tooLong }), /refused: 400 {.*params\/room/)
+})
+
+void t.test('rejects an app without the plugin or the route', async (t) => {
   await t.rejects(drive(counter, { app: Fastify(), params }), /an app without fastify-websock/)
   await t.rejects(drive(counter, { app: await build(t), params }), /does not have this route/)
+})
+
+void t.test('rejects and closes the connection when init does not finish', async (t) => {
   let signal: AbortSignal | undefined
   const init = (_args: unknown, ws: { signal: AbortSignal }) =>
     new Promise(() => { ({ signal } = ws) })
-  const stuck = drive({ websocketHandler: { init } }, { timeoutMs: 50 })
-  await t.rejects(stuck, /a callback still runs after 50 ms/)
-  t.equal(signal?.aborted, true, 'nothing is left behind')
-  const plain = defineWebsocketRoute({ websocketHandler: { handleIn () {} } })
-  await using driven = await drive(plain, { codec: 'raw', headers: { host: 'x' } })
-  const presence = driven.presence({ topic: 'a', joins: [], leaves: [] })
-  await t.rejects(presence, /no handler for the presence/)
-  const pushing = defineWebsocketRoute({
-    websocketHandler: { handleIn: (_message, _state, ws) => ws.push(Buffer.from('bytes')) }
-  })
-  const unread = await drive(pushing, { headers: { host: 'x' } })
-  const notUnderstood = /did not understand a frame: .*\(option `codec`\)[^]*← binary 5 bytes/
-  await t.rejects(unread.receiveRaw('hello'), notUnderstood)
+  const route = { websocketOptions: { terminateTimeoutMs: 50 }, websocketHandler: { init } }
+  await t.rejects(drive(route, { timeoutMs: 300 }), /a callback still runs after 300 ms/)
+  t.equal(signal?.aborted, true)
 })
 
-void t.test('the client takes the codecs of a route', async (t) => {
+void t.test('a step rejects when the handler has no callback for it', async (t) => {
+  await using driven = await drive({ websocketHandler: { handleIn () {} } })
+  const presence = driven.presence({ topic: 'a', joins: [], leaves: [] })
+  await t.rejects(presence, /no handler for the presence/)
+})
+
+void t.test('a step rejects when the client cannot decode a frame', async (t) => {
+  await using driven = await drive(defineWebsocketRoute({
+    websocketHandler: { handleIn: (_message, _state, ws) => ws.push(Buffer.from('bytes')) }
+  }))
+  const notUnderstood = /did not understand a frame: .*\(option `codec`\)[^]*← binary 5 bytes/
+  await t.rejects(driven.receiveRaw('hello'), notUnderstood)
+})
+
+void t.test('drive and connect accept a codec for each subprotocol', async (t) => {
   const codec = {
     list: {
       opcode: 'text',
@@ -225,7 +305,7 @@ void t.test('the client takes the codecs of a route', async (t) => {
   t.strictSame([client.subprotocol, await client.next(), await client.next()], ['list', 7, 8])
 })
 
-void t.test('a step waits for a callback beside a task that asks', async (t) => {
+void t.test('a step waits for a callback while a task awaits ws.ask', async (t) => {
   const asking = defineWebsocketRoute({
     schema: { websocket: { receive: typed<string>(), send: typed<{ text: string }>() } },
     websocketHandler: {
@@ -240,36 +320,46 @@ void t.test('a step waits for a callback beside a task that asks', async (t) => 
   t.match(await driven.receive('hello'), [{ text: 'hello' }])
 })
 
-void t.test('a test answers the questions of a handler', async (t) => {
-  const answers: unknown[] = []
-  const asking = defineWebsocketRoute({
-    schema: {
-      websocket: {
-        receive: typed<{ event: 'delete' }>(),
-        send: typed<{ event: 'confirm' }>(),
-        answer: Type.Object({ allow: Type.Boolean() })
-      }
-    },
-    websocketHandler: {
-      handleIn: async (_message, _state, ws) => {
-        answers.push(await ws.ask({ event: 'confirm' }).catch(String))
-      }
+const answers: unknown[] = []
+
+const confirming = defineWebsocketRoute({
+  schema: {
+    websocket: {
+      receive: typed<{ event: 'delete' }>(),
+      send: typed<{ event: 'confirm' }>(),
+      answer: Type.Object({ allow: Type.Boolean() })
     }
-  })
-  await using driven = await drive(asking)
+  },
+  websocketHandler: {
+    handleIn: async (_message, _state, ws) => {
+      answers.push(await ws.ask({ event: 'confirm' }).catch(String))
+    }
+  }
+})
+
+void t.test('a step can answer a question of ws.ask', async (t) => {
+  await using driven = await drive(confirming)
   const [question] = await driven.receive({ event: 'delete' })
   t.match(question, { event: 'confirm', ref: String })
   t.strictSame(await driven.receive({ allow: true, ref: question?.ref }), [])
-  t.strictSame(answers.pop(), { allow: true })
+  t.strictSame(answers.splice(0), [{ allow: true }])
+})
+
+void t.test('advance lets a question time out', async (t) => {
+  await using driven = await drive(confirming)
   await driven.receive({ event: 'delete' })
   await driven.advance(9_999)
   t.strictSame(answers, [])
   await driven.advance(1)
   t.match(answers.pop(), /10000 ms have passed/)
-  await using client = await connect<typeof asking>(driven.app, '/')
+})
+
+void t.test('connect can answer a question on an app that is being driven', async (t) => {
+  await using driven = await drive(confirming)
+  await using client = await connect<typeof confirming>(driven.app, '/')
   client.send({ event: 'delete' })
   const { ref } = await client.next('confirm')
   client.send({ allow: false, ref })
   await until(() => answers.length > 0)
-  t.strictSame(answers, [{ allow: false }])
+  t.strictSame(answers.splice(0), [{ allow: false }])
 })
