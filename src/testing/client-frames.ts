@@ -36,8 +36,8 @@ export function buildClientFrame (kind: FrameKind, payload: Uint8Array): Buffer 
 }
 
 /**
- * Parses the frames that a server sends, without extensions. The parser in `server/protocol/` cannot
- * be reused, because it requires the masked frames of a client.
+ * Parses the frames that a server sends, without extensions. The parser in `server/protocol/`
+ * cannot be reused, because it requires the masked frames of a client.
  */
 export class ServerFrames {
   #bytes: Buffer = Buffer.alloc(0)

@@ -232,7 +232,7 @@ export class TestConnection<
 
   #receive ({ kind, payload }: WholeFrame): void {
     if (kind === 'close') return this.#receiveClose(payload)
-    this.#transcript.add(`← ${kind === 'text' ? '' : `${kind} `}${describePayload(kind, payload)}`)
+    this.#transcript.add(`← ${describeFrame(kind, payload)}`)
     if (kind === 'ping') this.#write('pong', payload)
     if (kind !== 'text' && kind !== 'binary') return
     for (const message of this.#decode(kind, payload)) {
@@ -277,9 +277,7 @@ export class TestConnection<
     const fail = this.#transcript.expectation()
     this.#checkOpen(fail)
     if (this.#closed !== undefined) throw fail('nothing can be sent: the connection has ended')
-    if (kind !== 'pong') {
-      this.#transcript.add(`→ ${kind === 'text' ? '' : `${kind} `}${describePayload(kind, payload)}`)
-    }
+    if (kind !== 'pong') this.#transcript.add(`→ ${describeFrame(kind, payload)}`)
     this.socket.write(buildClientFrame(kind, payload))
   }
 
@@ -319,10 +317,11 @@ function isRawMessage (message: unknown): message is RawMessage {
   return opcode === 'binary' && data instanceof Uint8Array
 }
 
-function describePayload (kind: FrameKind, payload: Buffer): string {
+function describeFrame (kind: FrameKind, payload: Buffer): string {
   if (kind === 'text') return payload.toString('utf8', 0, MAX_TRANSCRIBED_BYTES)
   if (kind === 'close') {
-    return `${payload.length < 2 ? '' : payload.readUInt16BE()} ${payload.toString('utf8', 2)}`
+    const code = payload.length < 2 ? '' : payload.readUInt16BE()
+    return `close ${code} ${payload.toString('utf8', 2)}`
   }
-  return `${payload.length} bytes ${payload.toString('hex', 0, 32)}`
+  return `${kind} ${payload.length} bytes ${payload.toString('hex', 0, 32)}`
 }

@@ -132,7 +132,8 @@ void t.test('rejects a message that the encoder of any codec could not send agai
   const msgpack = { opcode: 'binary', encode, decode } as const
   const server = await startEcho(t, { codec: { json, msgpack } })
   const packed = await connect(t, server.url('/'), { protocols: ['msgpack'] })
-  t.strictSame(await packed.ask(packDeep(nestedArrays(90))), Buffer.from(packDeep(nestedArrays(90))))
+  const accepted = Buffer.from(packDeep(nestedArrays(90)))
+  t.strictSame(await packed.ask(accepted), accepted)
   packed.send(packDeep(nestedArrays(101)))
   t.strictSame(await packed.closed, UNDECODABLE)
 

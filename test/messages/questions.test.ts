@@ -107,7 +107,7 @@ void t.test('a valid answer may have the ref in another field', async (t) => {
   t.strictSame(await outcome(), { id: question.ref, version: 2 })
 })
 
-void t.test('a message with the ref that matches neither schema is an invalid answer', async (t) => {
+void t.test('a message that matches neither schema is an invalid answer', async (t) => {
   const { client, question, outcome } = await ask(t, update)
   client.send({ of: question.ref })
   t.match(await outcome(), /does not match: message must have required property 'version'/)

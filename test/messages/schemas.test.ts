@@ -85,7 +85,8 @@ for (const [form, schema] of Object.entries(USER_FORMS)) {
     posts.push({ author: user })
     const send = Type.Record(Type.String(), schema)
     for (const codec of [undefined, messagePack]) {
-      t.strictSame(await sendOne(t, send, { user }, codec, addShared), { user: { id: 1, name: 'ann' } })
+      const sent = await sendOne(t, send, { user }, codec, addShared)
+      t.strictSame(sent, { user: { id: 1, name: 'ann' } })
     }
   })
 }
@@ -196,6 +197,15 @@ void t.test("uses Fastify's ajv options when the first route is in a zod plugin"
   t.equal(await client.askJson('"ann@other.example"'), 'message must match format "email"')
 })
 
+void t.test("validates with Fastify's JTD mode", async (t) => {
+  const addRestRoute: SetUp = (app) =>
+    app.post('/', { schema: { body: { type: 'string' } } }, () => '')
+  const fastify = { ajv: { mode: 'JTD' } } as const
+  const client = await connectValidator(t, { type: 'uint8' }, addRestRoute, { fastify })
+  t.equal(await client.askJson('7'), 7)
+  t.equal(await client.askJson('700'), 'message must be uint8')
+})
+
 void t.test('converts a builder of fluent-json-schema', async (t) => {
   const builder = { isFluentSchema: true, valueOf: () => ({ type: 'integer' }) }
   const client = await connectValidator(t, builder)
@@ -213,6 +223,26 @@ void t.test('encodes zod codecs for MessagePack, and keeps bytes', async (t) => 
     const sent = await sendOne(t, z.object({ price, body }), message, messagePack, useZod)
     t.strictSame(sent, { price: 1200, body: Buffer.of(1) })
   }
+})
+
+void t.test('serializes replies like other messages', async (t) => {
+  const server = await startServer(t, (app) => {
+    useZod(app)
+    const receive = z.object({ event: z.literal('quote') })
+    const replies = { quote: z.object({ price: z.codec(z.int(), z.number(), euros) }) }
+    addUntyped(app, {
+      '/': {
+        websocketOptions: { codec: messagePack },
+        schema: { websocket: { receive, replies } },
+        websocketHandler: {
+          on: { event: { quote: (_message, _state, ws) => ws.reply({ price: 12, secret: 1 }) } }
+        }
+      }
+    })
+  })
+  const client = await connect(t, server.url('/'))
+  const reply = await client.ask(encode({ event: 'quote', ref: '1' }))
+  t.strictSame(decode(reply as Buffer), { $reply: '1', result: { price: 1200 } })
 })
 
 const LIBRARY_SCHEMAS = {

@@ -111,7 +111,9 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       })
       return {
         schema: { websocket: { send: Type.Object({ n: Type.Integer() }) } },
-        websocketHandler: { init: async (_args, ws) => { await ws.follow(log, '', { last: 3000 }) } }
+        websocketHandler: {
+          async init (_args, ws) { await ws.follow(log, '', { last: 3000 }) }
+        }
       }
     },
     receives: 3000

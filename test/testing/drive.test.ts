@@ -112,7 +112,8 @@ void t.test('presence fills in first and last where they are missing', async (t)
   await using driven = await drive({
     websocketHandler: {
       handlePresence ({ joins, leaves }: PresenceDiff) {
-        marks.push(...joins.map(({ first }) => ({ first })), ...leaves.map(({ last }) => ({ last })))
+        for (const { first } of joins) marks.push({ first })
+        for (const { last } of leaves) marks.push({ last })
       }
     }
   })

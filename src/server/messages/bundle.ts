@@ -1,5 +1,7 @@
 import { findDiscriminator, hasOnlyType, type Literal } from './discriminator.ts'
-import { conjunctsOf, dereference, enter, resolve, type Located } from './references.ts'
+import {
+  conjunctsOf, dereference, enter, isSharedReference, resolve, type Located
+} from './references.ts'
 import {
   cloneSchema, copyChildren, forEachChild, isObject, type SchemaObject
 } from './subschemas.ts'
@@ -133,7 +135,9 @@ class Bundler {
     }
     // An unknown reference stays as it is: the app may have added its target to its own Ajv.
     const target = targetOf(located)
-    if (target !== undefined) copy.$ref = this.#define(target)
+    if (target !== undefined && !this.#canStayShared(located, target)) {
+      copy.$ref = this.#define(target)
+    }
     if (union === undefined) return copy
     const keyword = 'anyOf' in located.schema ? 'anyOf' : 'oneOf'
     const { field, groups, scalars } = union
@@ -152,6 +156,12 @@ class Bundler {
     }
     copy.allOf = [...toRules(field, cases, otherwise), ...[copy.allOf ?? []].flat()]
     return copy
+  }
+
+  /** Ajv compiles a shared schema only once, but a copy of it for every member that uses it. */
+  #canStayShared (reference: Located, target: Located): boolean {
+    return isSharedReference(reference.schema.$ref as string, reference) &&
+      !reachableFrom([target]).some(({ schema }) => this.#unions.has(schema))
   }
 
   /** Adds a schema to `definitions`, once, and returns the reference to it. */

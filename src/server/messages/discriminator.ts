@@ -82,7 +82,8 @@ function fieldsOf (
   const conjuncts = conjunctsOf(located)
   const literals = conjuncts.map(({ schema }) => literalsOf(schema)).find((found) => found)
   if (literals !== undefined) {
-    return new Map(path.length === 0 ? [] : [[path.join(SEPARATOR), { literals, isEnforced: true }]])
+    const field = { literals, isEnforced: true }
+    return new Map(path.length === 0 ? [] : [[path.join(SEPARATOR), field]])
   }
   const fields = new Map<string, Field>()
   for (const conjunct of conjuncts) {

@@ -11,6 +11,7 @@ export interface Located {
 /** The schemas that references can resolve to, by URI. */
 interface Index {
   readonly own: ReadonlyMap<string, Located>
+  /** Undefined in the index of the shared schemas themselves. */
   readonly shared: ReadonlyMap<string, Located> | undefined
 }
 
@@ -117,6 +118,13 @@ export function resolve (ref: string, { base, index }: Located): Located | undef
   }
   const isUnknownAnchor = fragment !== '' && !fragment.startsWith('/')
   return isUnknownAnchor ? undefined : located
+}
+
+/** True for a reference to a shared schema that would find it from any other schema, too. */
+export function isSharedReference (ref: string, from: Located): boolean {
+  const target = resolve(ref, from)
+  if (target === undefined || target.index.shared !== undefined) return false
+  return resolve(ref, { ...from, base: ROOT })?.schema === target.schema
 }
 
 function find (uri: string, { own, shared }: Index): Located | undefined {

@@ -79,9 +79,12 @@ class CheckBuilder {
   #buildItems (located: Located): CheckSendable | undefined {
     const { type, items } = located.schema
     if (items === undefined && ![type].flat().includes('array')) return undefined
-    const tuple = Array.isArray(items) ? items.map((item) => this.#buildChild(item, located)) : []
-    const checkRest = Array.isArray(items) ? checkAll : this.#buildChild(items, located)
-    return (value) => Array.isArray(value) ? checkItems(value, checkRest, tuple) : checkLeaf(value)
+    if (!Array.isArray(items)) {
+      const check = this.#buildChild(items, located)
+      return (value) => Array.isArray(value) ? checkItems(value, check) : checkLeaf(value)
+    }
+    const checks = items.map((item) => this.#buildChild(item, located))
+    return (value) => Array.isArray(value) ? checkTuple(value, checks) : checkLeaf(value)
   }
 
   /** Checks the branch of a union or a condition that the serializer is expected to choose. */
@@ -156,19 +159,21 @@ function compilePropertyChecks (
   return create(checks.map(([, check]) => check), reject) as (object: Fields) => void
 }
 
-/** @param tuple The checks for the first items, if they differ. */
-function checkItems (
-  items: readonly unknown[], check: CheckSendable, tuple: readonly CheckSendable[] = NO_TUPLE
-): void {
+function checkItems (items: readonly unknown[], check: CheckSendable): void {
   for (let i = 0; i < items.length; i++) {
     const item = items[i]
     if (item === undefined) reject(item)
-    const checkItem = i < tuple.length ? tuple[i] as CheckSendable : check
-    checkItem(item)
+    check(item)
   }
 }
 
-const NO_TUPLE: readonly CheckSendable[] = []
+function checkTuple (items: readonly unknown[], checks: readonly CheckSendable[]): void {
+  for (const [i, item] of items.entries()) {
+    if (item === undefined) reject(item)
+    const check = checks[i] ?? checkAll
+    check(item)
+  }
+}
 
 /** Checks everything that JSON.stringify would write. */
 export function checkAll (value: unknown): void {

@@ -74,7 +74,7 @@ export class OnRouteHooks {
   }
 }
 
-/** `params: typed<T>()` and the like only provide a type. Compilers and plugins must not see them. */
+/** `params: typed<T>()` only provides a type, so compilers and plugins must not see it. */
 function removeTypeTokens (declared: RouteOptions): void {
   const schema: Record<string, unknown> = { ...declared.schema }
   const typedParts = Object.keys(schema).filter((part) => schema[part] instanceof TypeToken)

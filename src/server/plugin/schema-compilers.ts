@@ -55,10 +55,12 @@ export function buildMessageCompilers (
     locate: (schema) => locate(schema as SchemaObject, indexes.of(instance)),
     validator (part, whole) {
       if (isJsonSchema(whole)) return compileOrFallBack(part, whole, withPreferred, withStrict)
-      if (hasCustomValidator) return compile(given, part, route.url)
+      if (given !== undefined && (hasCustomValidator || !isLibrarySchema(whole))) {
+        return compile(given, part, route.url)
+      }
       throw new TypeError("Fastify's default validator only supports JSON Schema")
     },
-    serializer: buildSerializerCompiler(instance, route, options)
+    serializer: buildSerializerCompiler(instance, route, options, isJsonSchema)
   }
 }
 
@@ -86,7 +88,10 @@ function chooseJsonValidator (
 }
 
 function buildSerializerCompiler (
-  instance: FastifyInstance, route: RouteOptions, options: CompilerOptions
+  instance: FastifyInstance,
+  route: RouteOptions,
+  options: CompilerOptions,
+  isJsonSchema: MessageCompilers['isJsonSchema']
 ): MessageCompilers['serializer'] {
   const given =
     (route.serializerCompiler ?? instance.serializerCompiler) as SerializerCompiler | undefined
@@ -95,10 +100,10 @@ function buildSerializerCompiler (
   const withDefault: Compile<Serialize> = (schema) =>
     using(createDefaultSerializer()(instance.getSchemas(), options.serializer ?? {}))(schema)
   return (part, whole) => {
-    if (!isLibrarySchema(whole)) {
-      return compileOrFallBack(part, whole, given && using(given), withDefault)
-    }
-    if (given !== undefined && given.name !== DEFAULT_SERIALIZER_NAME) return using(given)(part)
+    const withGiven = given && using(given)
+    if (isJsonSchema(whole)) return compileOrFallBack(part, whole, withGiven, withDefault)
+    const isCustom = given !== undefined && given.name !== DEFAULT_SERIALIZER_NAME
+    if (isCustom || !isLibrarySchema(whole)) return (withGiven ?? withDefault)(part)
     // It would take a valibot object for a JSON Schema without properties, and write `{}`.
     throw new TypeError("Fastify's default serializer only supports JSON Schema")
   }
