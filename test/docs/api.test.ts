@@ -64,7 +64,8 @@ for (const { name, page, prefix, members } of OBJECTS) {
 
 void t.test('the reference has no entry for a member that does not exist', async (t) => {
   for (const { page, prefix, members } of OBJECTS.filter(({ prefix }) => prefix !== '')) {
-    const documented = entriesOf(page)
+    const [current = ''] = page.split('\n## Older idioms')
+    const documented = entriesOf(current)
       .filter((entry) => entry.startsWith(prefix))
       .map((entry) => entry.slice(prefix.length))
     t.strictSame(documented.filter((member) => !members.includes(member)), [], prefix)

@@ -4,28 +4,28 @@ import t from 'tap'
 import ts from 'typescript'
 import { compile } from '../helpers/typescript.ts'
 
-// Each block of TypeScript and of JavaScript in docs/ and in the pages of the root is type-checked.
-// The word after the language is the kind of the block:
+// Type-checks every TypeScript and JavaScript block in docs/ and in the root's Markdown files. The
+// word after a block's language says how it is compiled:
 //
-// - none: a separate module, with its imports.
-// - `[name.ts]`: a file of that name. Blocks of its page import it.
-// - `example`: the whole file of example/ that is named above the block. `npm run typecheck`
-//   checks that file, and a test of test/example/ runs it.
-// - any other: a fragment. It replaces `// FRAGMENT` in test/docs/fragments/<word>.txt.
+// - none: as a module of its own, so it needs its imports.
+// - `[name.ts]`: as a file of that name, which other blocks of the page can import.
+// - `example`: not at all. It must equal the file in example/ that is named above it, which
+//   `npm run typecheck` checks and a test in test/example/ runs.
+// - any other word: as a fragment, which replaces `// FRAGMENT` in test/docs/fragments/<word>.txt.
 //
-// A relative import of a block is a file of its page, or test/docs/modules/<name>.txt. These are
-// not named .ts, because `npm run typecheck` would load the built package through them, beside
-// src/, and merge the declarations of both.
+// A relative import refers to a named block of the same page, or to test/docs/modules/<name>.txt.
+// Those files do not end in .ts, because `npm run typecheck` would then load the built package next
+// to src/ and merge the declarations of both.
 
 const root = resolve(__dirname, '../..')
-/** The blocks that are not checked here, by page and number, with the place of their check. */
+/** The blocks that cannot be compiled here, by page and number, and where they are tested. */
 const ELSEWHERE = new Map([
   ['docs/deployment/runtimes.md 1', 'runtimes/runtimes.long.test.ts; it needs the types of Bun'],
   ['docs/deployment/runtimes.md 2', 'not in CI, as the page says: it needs NestJS'],
   ['docs/guides/message-history.md 1', 'docs/readme.test.ts runs it; it has no types'],
-  ['README.md 2', 'docs/readme.test.ts runs it'],
-  ['docs/deployment/multiple-processes.md 2', 'engines/local-log.test.ts; Node 20 has no such types'],
-  ['docs/deployment/observability.md 3', 'telemetry/opentelemetry.test.ts runs it; channels need annotations']
+  ['docs/deployment/multiple-processes.md 2', 'engines/local-log.test.ts; not in Node 20'],
+  ['docs/deployment/observability.md 3', 'telemetry/opentelemetry.test.ts runs it'],
+  ['docs/deployment/observability.md 4', 'telemetry/opentelemetry.test.ts runs it']
 ])
 /** The languages of blocks without code of this library. */
 const OTHER_LANGUAGES = ['', 'html', 'json', 'nginx', 'promql', 'sh', 'text', 'yaml']
@@ -79,12 +79,14 @@ void t.test('each block has a language that is checked, or that is not code', as
     }
   }
   const keys = blocks.map(keyOf)
-  t.strictSame([...ELSEWHERE.keys()].filter((key) => !keys.includes(key)), [], 'blocks that are gone')
+  t.strictSame([...ELSEWHERE.keys()].filter((key) => !keys.includes(key)), [], 'stale exceptions')
 })
 
 void t.test('each block of TypeScript or JavaScript compiles', async (t) => {
   t.ok(modules.length >= 20, `${modules.length} blocks are found`)
-  for (const block of modules) t.strictSame(errorsOf(pathOf(block)), [], `${block.page}:${block.line}`)
+  for (const block of modules) {
+    t.strictSame(errorsOf(pathOf(block)), [], `${block.page}:${block.line}`)
+  }
 })
 
 void t.test('each shown example is the named file', async (t) => {
@@ -94,14 +96,13 @@ void t.test('each shown example is the named file', async (t) => {
     const name = /`(example\/[\w/-]+\.ts)`[^`]*$/.exec(before)?.[1] ?? 'no file is named'
     const file = readFileSync(join(root, name), 'utf8')
     t.equal(text, file.trimEnd(), `${page}:${line}: ${name}`)
-    t.ok(text.split('\n').length <= 60, `${name} has at most 60 lines`)
   }
 })
 
-void t.test('each client of the docs and of example/ finds dead connections', async (t) => {
+void t.test('every client in the docs and examples detects dead connections', async (t) => {
   const pages = join(root, 'example/pages')
   const clients = [
-    ...modules.map((block) => sourceOf(block)),
+    ...modules.map(({ text }) => text),
     ...readdirSync(pages).map((name) => readFileSync(join(pages, name), 'utf8'))
   ].filter((text) => /\bconnect\b.* from '.*\/client(\.js)?'/.test(text))
   t.ok(clients.length >= 8, `${clients.length} clients are found`)

@@ -13,7 +13,8 @@ export const PACKED_PAGES = [
   'CHANGELOG.md',
   'SECURITY.md',
   'docs/index.md',
-  ...SECTIONS.flatMap((folder) => readdirSync(join(ROOT, folder)).map((name) => `${folder}/${name}`))
+  ...SECTIONS.flatMap((folder) =>
+    readdirSync(join(ROOT, folder)).map((name) => `${folder}/${name}`))
 ]
 
 /** The text of a file, by its path from the root of the repository. */
@@ -36,6 +37,12 @@ export function firstTable (text: string): string[][] {
 
 function cellsOf (line: string): string[] {
   return line.split(/(?<!\\)\|/).slice(1, -1).map((cell) => cell.trim())
+}
+
+/** Returns the code blocks that have a file name after their language, as in `ts [app.ts]`. */
+export function namedBlocksOf (text: string): Array<{ name: string, text: string }> {
+  return [...text.matchAll(/^```\w+ \[(.+)\]\n([^]*?)^```$/gm)]
+    .map(([, name = '', text = '']) => ({ name, text }))
 }
 
 /** The relative links of a page, as paths from the root of the repository. */

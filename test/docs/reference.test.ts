@@ -125,13 +125,23 @@ void t.test('the security page shows the figures of test/hostile/results.md', as
   for (const row of rows) t.strictSame(row, measured.find(([name]) => name === row[0]))
 })
 
+void t.test('the README shows the figures of the performance page', async (t) => {
+  const measured = readPage('docs/deployment/performance.md').split('\n')
+  const rows = tableUnder('Performance', readPage('README.md'))
+  t.ok(rows.length >= 3)
+  for (const [workload = '', figure = ''] of rows) {
+    const rowsOfWorkload = measured.filter((row) => row.startsWith(`| ${workload} |`))
+    t.match(rowsOfWorkload.join('\n'), figure, workload)
+  }
+})
+
 void t.test('each documented log message is listed once and exists in src/', async (t) => {
   const source = readdirSync(join(ROOT, 'src'), { recursive: true })
     .filter((name) => String(name).endsWith('.ts'))
     .map((name) => readPage(join('src', String(name))).replace(/' \+\n\s*'/g, ''))
     .join('\n')
   const rows = readPage('docs/reference/log-messages.md')
-    .matchAll(/^\| (.+?) \| (?:debug|info|warn|error)/gm)
+    .matchAll(/^\| (.+?) \| (?:debug|info|warn|error)\b/gm)
   const lines = [...rows].map(([, message = '']) => message)
   t.ok(lines.length > 20)
   t.equal(new Set(lines).size, lines.length)

@@ -1,23 +1,21 @@
-import { spawn, type ChildProcess } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
-import { mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises'
+import { mkdtempSync } from 'node:fs'
+import { mkdir, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { dirname, join, resolve } from 'node:path'
-import { createInterface } from 'node:readline'
+import { dirname, join } from 'node:path'
 import t from 'tap'
 import { startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
-import { connect } from '../helpers/client.ts'
 import { startProgram } from '../helpers/example.ts'
 import type { Teardown } from '../helpers/server.ts'
+import { watchOutput } from './output.ts'
+import { namedBlocksOf, readPage, ROOT } from './pages.ts'
 
-// Runs the commands of docs/getting-started/tutorial.md in an empty folder, except `npm install`: only the packages
-// that it names are linked from this repository. Node 20 has the global WebSocket of the client
-// behind a flag.
+// Follows the tutorial in an empty folder. Instead of running `npm install`, it links the packages
+// that the command names from this repository. Node 20 has a global WebSocket only behind a flag.
 
-const root = resolve(__dirname, '../..')
-const page = readFileSync(join(root, 'docs/getting-started/tutorial.md'), 'utf8')
+const page = readPage('docs/getting-started/tutorial.md')
 const OLD_NODE = Number(process.versions.node.split('.')[0]) < 22
 
 const env = (variables: NodeJS.ProcessEnv = {}): NodeJS.ProcessEnv => ({
@@ -26,95 +24,83 @@ const env = (variables: NodeJS.ProcessEnv = {}): NodeJS.ProcessEnv => ({
   ...variables
 })
 
-void t.test('the tutorial works, command by command', async (t) => {
-  const cwd = await mkdtemp(join(tmpdir(), 'websock-tutorial-'))
-  t.teardown(() => rm(cwd, { recursive: true, force: true }))
-  const files = [...page.matchAll(/^```(?:ts|json) \[(.+)\]\n([^]*?)\n```$/gm)]
-  t.strictSame(files.map(([, name]) => name), [
-    'tsconfig.json', 'chat.ts', 'app.ts', 'server.ts', 'chat.test.ts', 'talk.ts'
-  ])
-  const commands = [...page.matchAll(/^```sh\n([^]*?)\n```$/gm)].map(([, text = '']) => text)
-  const [create = '', start = '', test = '', talk = '', first = '', second = '', ...rest] = commands
-  t.strictSame(rest, [], 'each block of commands is run here')
+const blocks = [...page.matchAll(/^```sh\n([^]*?)\n```$/gm)].map(([, text = '']) => text)
+const [create = '', start = '', talk = '', test = '', firstNode = '', secondNode = ''] = blocks
+const cwd = mkdtempSync(join(tmpdir(), 'websock-tutorial-'))
+t.teardown(() => rm(cwd, { recursive: true, force: true }))
 
-  await run(cwd, create.replaceAll(/^npm install .*$/gm, ''))
-  for (const [, names = ''] of create.matchAll(/^npm install (?:--save-dev )?([^#\n]*)/gm)) {
-    for (const name of names.trim().split(' ')) {
-      await link(cwd, name.replace(/^.*\/(fastify-websock)-\S+\.tgz$/, '$1'))
+void t.test('the project compiles', async (t) => {
+  t.equal(blocks.length, 6, 'this file runs every block of commands')
+  await run(create.replaceAll(/^npm install .*$/gm, ''))
+  for (const [, names = ''] of create.matchAll(/^npm install (?:--save-dev )?(.*)/gm)) {
+    for (const name of names.split(' ')) {
+      await link(name.replace(/^.*\/(fastify-websock)-\S+\.tgz$/, '$1'))
     }
   }
   await mkdir(join(cwd, 'src'))
-  for (const [, name = '', text = ''] of files) {
-    await writeFile(join(cwd, name.endsWith('.json') ? '' : 'src', name), `${text}\n`)
+  for (const { name, text } of namedBlocksOf(page)) {
+    await writeFile(join(cwd, name.endsWith('.json') ? '' : 'src', name), text)
   }
-
-  const [compile = '', serve = ''] = start.split('\n')
-  await run(cwd, compile)
-  const [compileAgain, testing = ''] = test.split('\n')
-  t.equal(compileAgain, compile)
-  t.match(await run(cwd, testing), /# pass 1\n/)
-
-  const one = await serveWith(t, cwd, serve, { PORT: '0' })
-  const invited = await connect(t, `${one}/chat/lobby?nick=bob`)
-  invited.send({ event: 'shout' })
-  t.equal((await invited.closed).code, 1008)
-  const [, talking = ''] = talk.split('\n')
-  const says = startCommand(cwd, talking.replace('ws://localhost:3000', one))
-  t.teardown(() => says.kill('SIGKILL'))
-  t.equal(await firstLine(says, 'ann'), 'ann: hello')
-
-  await t.test('two nodes', { skip: skipWithout('redis-server') }, async (t) => {
-    const redis = await startRedis(t)
-    const at = { REDIS_URL: `redis://127.0.0.1:${redis.port}`, PORT: '0' }
-    const [here, there] = await Promise.all([first, second].map(async (command) => {
-      t.match(command, /^REDIS_URL=redis:\/\/127.0.0.1:6379 PORT=300\d node /)
-      return serveWith(t, cwd, command.replace(/^REDIS_URL=\S+ PORT=\d+ /, ''), at)
-    }))
-    const ann = await connect(t, `${here}/chat/lobby?nick=ann`)
-    const bob = await connect(t, `${there}/chat/lobby?nick=bob`)
-    let nicks: string[] = []
-    while (nicks.length < 2) {
-      ann.send({ event: 'list' })
-      nicks = (await ann.nextJson<{ nicks: string[] }>()).nicks
-    }
-    t.strictSame(nicks, ['ann', 'bob'])
-    // A message may be lost until the other node has subscribed at the broker.
-    let heard: unknown
-    while (heard === undefined) {
-      ann.send({ event: 'say', text: 'hello' })
-      heard = await bob.nextJson(500).catch(() => undefined)
-    }
-    t.strictSame(heard, { event: 'said', from: 'ann', text: 'hello' })
-  })
+  await t.resolves(run(start.split('\n')[0] ?? ''))
 })
 
-/** Starts a server with this command. Returns its URL. */
-async function serveWith (
-  t: Teardown, cwd: string, command: string, variables: NodeJS.ProcessEnv
-): Promise<string> {
-  return (await startProgram(t, wordsOf(command), cwd, env(variables))).ws('')
+void t.test('its tests pass', async (t) => {
+  t.match(await run(lastLine(test)), /\bpass 2\n/)
+})
+
+void t.test('the client sends a line, and reports an empty one as invalid', async (t) => {
+  const server = await startNode(t, start, { PORT: '0' })
+  const ann = startClient(t, `${lastLine(talk)} ${server.port}`)
+  ann.type('hello')
+  await t.resolves(ann.prints('ann: hello'))
+  ann.type('')
+  t.match(await ann.prints('not confirmed'), /text/)
+})
+
+void t.test('with Redis, a client recovers after its node restarts', {
+  skip: skipWithout('redis-server')
+}, async (t) => {
+  const REDIS_URL = `redis://127.0.0.1:${(await startRedis(t)).port}`
+  const first = await startNode(t, firstNode, { REDIS_URL, PORT: '0' })
+  const second = await startNode(t, secondNode, { REDIS_URL, PORT: '0' })
+  const ann = startClient(t, `node dist/talk.js ann ${first.port}`)
+  const bob = startClient(t, `node dist/talk.js bob ${second.port}`)
+  await ann.prints('online: ann, bob')
+
+  await first.stop()
+  ann.type('sent while offline')
+  bob.type('missed by ann')
+  await bob.prints('bob: missed by ann')
+  await startNode(t, firstNode, { REDIS_URL, PORT: String(first.port) })
+
+  await t.resolves(ann.prints('(reconnected)'))
+  await t.resolves(ann.prints('bob: missed by ann'))
+  await t.resolves(bob.prints('ann: sent while offline'))
+})
+
+/** Starts the server of a block, with these variables instead of those in its command. */
+function startNode (t: Teardown, block: string, variables: NodeJS.ProcessEnv) {
+  const words = lastLine(block).split(' ').filter((word) => !word.includes('='))
+  return startProgram(t, words, cwd, env(variables))
 }
 
-const wordsOf = (command: string): string[] =>
-  command.split(' ').map((word) => word.replaceAll("'", ''))
-
-/** Starts one command without a shell, so that a signal reaches the process itself. */
-function startCommand (cwd: string, command: string): ChildProcess {
-  const [program = '', ...args] = wordsOf(command)
-  return spawn(program, args, { cwd, env: env(), stdio: ['ignore', 'pipe', 'inherit'] })
+/** Starts the terminal client. `prints` waits for the next line that contains a string. */
+function startClient (t: Teardown, command: string) {
+  const [program = '', ...args] = command.split(' ')
+  const child = spawn(program, args, { cwd, env: env(), stdio: ['pipe', 'pipe', 'inherit'] })
+  t.teardown(() => child.kill('SIGKILL'))
+  return {
+    type: (line: string) => child.stdin.write(`${line}\n`),
+    prints: watchOutput(child.stdout)
+  }
 }
 
-/** The first line with this text. */
-async function firstLine (child: ChildProcess, text: string): Promise<string> {
-  return new Promise((resolve, reject) => {
-    createInterface({ input: child.stdout as NodeJS.ReadableStream })
-      .on('line', (line) => { if (line.includes(text)) resolve(line) })
-      .on('close', () => reject(new Error(`${child.spawnargs.join(' ')} did not print ${text}`)))
-  })
+function lastLine (block: string): string {
+  return block.slice(block.lastIndexOf('\n') + 1)
 }
 
-/** Runs commands as a shell does. Rejects with what they printed when one fails. */
-async function run (cwd: string, commands: string): Promise<string> {
+/** Runs commands in a shell and returns their output. Rejects with it if one of them fails. */
+async function run (commands: string): Promise<string> {
   const child = spawn('bash', ['-ec', commands], { cwd, env: env() })
   let output = ''
   for (const stream of [child.stdout, child.stderr]) {
@@ -125,8 +111,8 @@ async function run (cwd: string, commands: string): Promise<string> {
   return output
 }
 
-async function link (cwd: string, name: string): Promise<void> {
-  const from = name === 'fastify-websock' ? root : join(root, 'node_modules', name)
+async function link (name: string): Promise<void> {
+  const from = name === 'fastify-websock' ? ROOT : join(ROOT, 'node_modules', name)
   const to = join(cwd, 'node_modules', name)
   await mkdir(dirname(to), { recursive: true })
   await symlink(from, to)

@@ -1,15 +1,13 @@
 import { execFile } from 'node:child_process'
-import { existsSync } from 'node:fs'
 import { cp, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { basename, dirname, join, relative, resolve } from 'node:path'
+import { basename, dirname, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import t from 'tap'
-import { SECTIONS } from '../docs/pages.ts'
 import ts from 'typescript'
 import * as client from '../../src/client/index.ts'
 import * as plugin from '../../src/index.ts'
-import { runNpm } from '../helpers/npm.ts'
+import { pack } from '../helpers/pack.ts'
 import { LONG } from '../helpers/scale.ts'
 
 const execute = promisify(execFile)
@@ -45,7 +43,7 @@ void t.test('the package', async (t) => {
   const dir = await mkdtemp(join(tmpdir(), 'fastify-websock-'))
   t.teardown(() => rm(dir, { recursive: true, force: true }))
   const manifest = JSON.parse(await readFile(join(root, 'package.json'), 'utf8'))
-  const { tarball, size, unpackedSize } = await pack(dir, manifest)
+  const { tarball, size, unpackedSize } = await pack(dir)
 
   await t.test('is well formed for publint', async (t) => {
     await t.resolves(run(join(modules, '.bin/publint'), ['--strict', tarball]))
@@ -171,36 +169,6 @@ function run (command: string, args: readonly string[], cwd = root): Promise<{ s
   // Without the variables of tap, which would measure the coverage of each child and slow it down.
   const env = { PATH: process.env['PATH'], HOME: process.env['HOME'] }
   return execute(command, args, { cwd, env, maxBuffer: 64 * 1024 * 1024 })
-}
-
-/** Packs a copy of the result of `npm run build`, without old files and other builds in dist. */
-async function pack (dir: string, { files }: { files: string[] }) {
-  const stage = join(dir, 'stage')
-  await mkdir(stage)
-  const top = await readdir(root)
-  const copied = [
-    'package.json',
-    ...files.filter((name) => name !== 'dist' && !name.includes('*')),
-    ...top.filter((name) => /^(LICENSE|README)/.test(name))
-  ]
-  for (const name of copied.filter((name) => top.includes(name))) {
-    await cp(join(root, name), join(stage, name))
-  }
-  await cp(join(root, 'dist'), join(stage, 'dist'), { recursive: true, filter: hasSource })
-  for (const folder of ['docs', ...SECTIONS]) {
-    await mkdir(join(stage, folder))
-    const pages = (await readdir(join(root, folder))).filter((name) => name.endsWith('.md'))
-    for (const name of pages) await cp(join(root, folder, name), join(stage, folder, name))
-  }
-  const options = ['--json', '--ignore-scripts', '--pack-destination', dir]
-  const [{ filename, size, unpackedSize }] = JSON.parse(runNpm(stage, 'pack', ...options))
-  return { tarball: join(dir, filename), size, unpackedSize }
-}
-
-/** Tells whether a file or folder of dist was written from one of src. */
-function hasSource (path: string): boolean {
-  const source = join(root, 'src', relative(join(root, 'dist'), path)).replace(/entry\b/, 'index')
-  return existsSync(source) || existsSync(source.replace(/(\.d\.m?ts|\.m?js)$/, '.ts'))
 }
 
 /**

@@ -1,0 +1,29 @@
+import { existsSync } from 'node:fs'
+import { cp, mkdir } from 'node:fs/promises'
+import { join, relative } from 'node:path'
+import { PACKED_PAGES, ROOT } from '../docs/pages.ts'
+import { runNpm } from './npm.ts'
+
+/**
+ * Packs the result of `npm run build` into a tarball in `dir`. It packs a copy, because `npm pack`
+ * in the repository would rebuild dist while other tests read it.
+ */
+export async function pack (dir: string) {
+  const stage = join(dir, 'stage')
+  await mkdir(stage)
+  for (const name of ['package.json', 'LICENSE', ...PACKED_PAGES]) {
+    await cp(join(ROOT, name), join(stage, name))
+  }
+  await cp(join(ROOT, 'dist'), join(stage, 'dist'), { recursive: true, filter: hasSource })
+  const options = ['--json', '--ignore-scripts', '--pack-destination', dir]
+  const [{ filename, size, unpackedSize }] = JSON.parse(runNpm(stage, 'pack', ...options))
+  return { tarball: join(dir, filename), size, unpackedSize }
+}
+
+/** Whether a path in dist was built from the current src, and is not left from another build. */
+function hasSource (path: string): boolean {
+  // dist/entry.js is generated from src/index.ts.
+  const name = relative(join(ROOT, 'dist'), path).replace(/^entry\./, 'index.')
+  const source = join(ROOT, 'src', name)
+  return existsSync(source) || existsSync(source.replace(/(\.d\.m?ts|\.m?js)$/, '.ts'))
+}
