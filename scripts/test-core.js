@@ -13,7 +13,8 @@ const TIMEOUT_MS = 180_000
 const root = join(__dirname, '..')
 const CORE = [
   'client/messages', 'client/reconnecting', 'client/sending', 'connection/ending',
-  'engines/local-log', 'example/restart', 'neighbours/plugins', 'neighbours/servers',
+  'engines/local', 'engines/local-file', 'engines/local-folder', 'engines/local-log',
+  'engines/local-retention', 'example/restart', 'neighbours/plugins', 'neighbours/servers',
   'packaging/packaging', 'plugin/shutdown',
   'upgrade/beside-other-routes', 'upgrade/handshake', 'upgrade/other-listeners',
   'upgrade/plain-http'

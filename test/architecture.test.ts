@@ -137,6 +137,15 @@ void t.test('each folder has a README that names each of its files', async (t) =
   t.strictSame(unnamed, [])
 })
 
+void t.test('SHIMS.md lists every compatibility shim with its release', async (t) => {
+  const marked = files.flatMap((file) =>
+    [...read(file).matchAll(/Compatibility \(([\d.]+)\):/g)].map(([, release]) =>
+      `${file} ${release}`))
+  const listed = [...read('SHIMS.md').matchAll(/^\| `(.+?)` \| ([\d.]+) \|/gm)]
+    .map(([, file, release]) => `${file} ${release}`)
+  t.strictSame(listed.sort(), [...new Set(marked)].sort())
+})
+
 void t.test('the layer rules reject forbidden imports', async (t) => {
   const line = (from: string, to: string): Import => ({ from: `${from}.ts`, to, typeOnly: false })
   const types = (from: string, to: string): Import => ({ ...line(from, to), typeOnly: true })
