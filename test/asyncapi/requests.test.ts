@@ -155,6 +155,7 @@ void t.test('a tuple request has no ref and no correlationId', async (t) => {
 void t.test('a zod result is described as it is on the wire', async (t) => {
   const websocket = {
     receive: z.strictObject({ event: z.literal('price') }),
+    send: z.null(),
     replies: { price: z.codec(z.string(), z.number(), { decode: Number, encode: String }) }
   }
   const document = await describeRoute(t, websocket, ['event', 'price'], (app) =>

@@ -1,0 +1,98 @@
+import { runInNewContext } from 'node:vm'
+import t, { type Test } from 'tap'
+import { WebSocket } from 'ws'
+import { topic, typed } from '../../src/index.ts'
+import { connect } from '../../src/testing/index.ts'
+import { startProxy } from '../helpers/proxy.ts'
+import { startServer, startUntyped } from '../helpers/server.ts'
+import { storeRoute } from '../helpers/store-route.ts'
+import { until } from '../helpers/until.ts'
+import { readPage } from './pages.ts'
+
+const PAGE = readPage('docs/reference/wire-protocol.md')
+
+const EMPTY = Object.assign(new Error('empty'), { statusCode: 422, code: 'EMPTY' })
+
+const lobby = topic('lobby', { keep: { messages: 100, ms: 60_000 } })
+
+/** Runs the page's client through a proxy, against a room with message history. */
+async function startClient (t: Test) {
+  const handled: string[] = []
+  const { app, port } = await startUntyped(t, {
+    schema: {
+      websocket: { receive: typed(), send: typed(), replies: { say: true }, joins: { open: true } }
+    },
+    websocketHandler: {
+      on: {
+        event: {
+          async open ({ since }, _state, ws) {
+            await ws.follow(lobby, since)
+            return ws.reply()
+          },
+          async say ({ text, ref }, _state, ws) {
+            if (text === '') throw EMPTY
+            await ws.append(lobby, { nick: 'lamp', text }, { id: [ref] })
+            handled.push(text)
+            return ws.reply()
+          }
+        }
+      }
+    }
+  })
+  const proxy = await startProxy(t, port)
+  const printed: string[] = []
+  let isOver = false
+  t.teardown(() => { isOver = true })
+  class ProxiedSocket extends WebSocket {
+    constructor () {
+      super(`ws://127.0.0.1:${proxy.port}/`)
+      this.on('error', () => {})
+      t.teardown(() => this.terminate())
+    }
+  }
+  const [, program = ''] = /```js\n([^]*?)```/.exec(PAGE) ?? []
+  const say = runInNewContext(`${program}say`, {
+    WebSocket: ProxiedSocket,
+    crypto,
+    console: { log: (line: string) => printed.push(line) },
+    setTimeout: (reconnect: () => void) => setTimeout(() => isOver || reconnect(), 1)
+  }) as (text: string) => void
+  await until(() => printed.includes('joined'), 'not joined')
+  return { app, proxy, say, printed, handled }
+}
+
+void t.test('the minimal client loses and repeats nothing across a disconnect', async (t) => {
+  const { app, proxy, say, printed, handled } = await startClient(t)
+  say('one')
+  await until(() => printed.includes('lamp: one'), 'no echo')
+  proxy.isMute = true
+  say('two')
+  await until(() => handled.includes('two'), 'not handled')
+  proxy.isMute = false
+  proxy.disconnect()
+  await app.websock.broadcast(lobby, { nick: 'ann', text: 'three' })
+  say('four')
+  proxy.reconnect()
+  await until(() => printed.includes('lamp: four'), 'not resent')
+  t.strictSame(handled, ['one', 'two', 'two', 'four'], 'the unanswered request was resent')
+  t.strictSame(printed, ['joined', 'lamp: one', 'resumed', 'lamp: two', 'ann: three', 'lamp: four'])
+})
+
+void t.test('the minimal client reports an error reply', async (t) => {
+  const { say, printed } = await startClient(t)
+  say('')
+  await until(() => printed.length === 2, 'no reply')
+  t.strictSame(printed, ['joined', 'failed: EMPTY'])
+})
+
+void t.test("the server sends the replies of the page's first exchange", async (t) => {
+  const { app } = await startServer(t, (app) => app.get('/', storeRoute))
+  const client = await connect(app, '/', { codec: 'raw', timeoutMs: 20_000 })
+  const [, exchange = ''] = /```text\n([^]*?)```/.exec(PAGE) ?? []
+  const lines = exchange.trim().split('\n')
+  t.equal(lines.length, 4)
+  for (const line of lines) {
+    if (line.startsWith('→')) client.sendRaw(line.slice(2))
+    else t.equal(await client.next(), line.slice(2))
+  }
+})
