@@ -6,14 +6,14 @@ import { echo, startRoute, startServer } from '../helpers/server.ts'
 import { gate } from '../helpers/until.ts'
 import { VIOLATIONS } from '../hostile/violations.ts'
 
-// Attacks of published advisories. The title of each test names advisories of advisories.md.
+// Regression tests for the advisories in advisories.md, whose ids are in the titles.
 
 async function isServed (bystander: Client): Promise<boolean> {
   bystander.send('still there?')
   return await bystander.next() === 'still there?'
 }
 
-void t.test('CVE-2022-39386: a malformed frame closes 1002', async (t) => {
+void t.test('CVE-2022-39386: a malformed frame closes with 1002', async (t) => {
   const server = await startServer(t, (app) => {
     app.get('/', { websocketHandler: echo })
     app.get('/slow', {
@@ -24,7 +24,7 @@ void t.test('CVE-2022-39386: a malformed frame closes 1002', async (t) => {
   }, { websock: { closeTimeoutMs: 200 } })
   const bystander = await connect(t, server.url('/'))
   const short = VIOLATIONS.filter(({ code, bytes }) => code === 1002 && bytes.length < 8)
-  // The first one is that of the advisory: reserved bit 2, and no mask.
+  // The first frame is the advisory's own: RSV2 is set, and it is unmasked.
   for (const bytes of [Buffer.from([0xa2, 0x00]), ...short.map(({ bytes }) => bytes)]) {
     for (const path of ['/', '/slow', '/foreign']) {
       const together = await connectRaw(t, server.port)
@@ -81,7 +81,7 @@ void t.test('CVE-2021-32640, CVE-2020-7662, GHSA-5v72-xg48-5rpm: long headers', 
     ].map((value) => [EXTENSIONS, value, 101] as const)
   ] as const) {
     const raw = await connectRaw(t, server.port)
-    // The time of this process, which is the server's too, whatever else the machine does.
+    // The server runs in this process, and CPU time does not depend on the machine's load.
     const before = process.cpuUsage()
     raw.write(handshake('/', { [name]: value }))
     await raw.until((client) => client.text.includes('\r\n\r\n'))
@@ -95,7 +95,7 @@ void t.test('CVE-2021-32640, CVE-2020-7662, GHSA-5v72-xg48-5rpm: long headers', 
   }
 })
 
-void t.test('CVE-2026-3635, CVE-2026-16732: headers of a proxy that is not trusted', async (t) => {
+void t.test('CVE-2026-3635, CVE-2026-16732: ignores untrusted proxy headers', async (t) => {
   for (const trustProxy of [false, '10.0.0.1', ['10.0.0.0/8'], 1]) {
     const fastify = { trustProxy: trustProxy as never }
     const server = await startRoute(t, echo, {}, { fastify, websock: { maxConnectionsPerKey: 1 } })

@@ -17,19 +17,19 @@ export const PACKED_PAGES = [
     readdirSync(join(ROOT, folder)).map((name) => `${folder}/${name}`))
 ]
 
-/** The text of a file, by its path from the root of the repository. */
+/** Reads a file by its path from the root of the repository. */
 export function readPage (path: string): string {
   return readFileSync(join(ROOT, path), 'utf8')
 }
 
-/** The rows of the first table under a heading of level two, cell by cell. */
+/** Returns the cells of the first table under a second-level heading, without its header. */
 export function tableUnder (heading: string, page: string): string[][] {
   const [, section = ''] = page.split(`\n## ${heading}\n`)
   const body = section.split('\n## ')[0] ?? ''
   return firstTable(body)
 }
 
-/** The rows of the first table of a text, cell by cell. */
+/** Returns the cells of the first table in some Markdown, without its header. */
 export function firstTable (text: string): string[][] {
   const table = /(?:^\|.*\n)+/m.exec(`${text}\n`)?.[0] ?? ''
   return table.trimEnd().split('\n').slice(2).map(cellsOf)
@@ -45,7 +45,7 @@ export function namedBlocksOf (text: string): Array<{ name: string, text: string
     .map(([, name = '', text = '']) => ({ name, text }))
 }
 
-/** The relative links of a page, as paths from the root of the repository. */
+/** Returns the relative links of a page, as paths from the root of the repository. */
 export function linksOf (page: string): Array<{ path: string, anchor: string }> {
   const text = readPage(page).replace(/```[^]*?```/g, '').replace(/`[^`\n]*`/g, '')
   return [...text.matchAll(/\]\(([^)\s]+)\)/g)].map(([, target = '']) => target)

@@ -41,7 +41,7 @@ const PROXIES: readonly Proxy[] = [
 
 for (const proxy of PROXIES) {
   const { name } = proxy
-  void t.test(`a client behind ${name}`, { skip: skipWithout(name) }, async (t) => {
+  void t.test(`${name} forwards the upgrade and the host`, { skip: skipWithout(name) }, async (t) => {
     const server = await startServer(t, (app) => app.get('/ws', {
       websocketHandler: {
         init: ({ request }, ws) => ws.push(request.ip, {}),
@@ -60,13 +60,13 @@ for (const proxy of PROXIES) {
     t.equal((await client.closed).code, 1012)
   })
 
-  void t.test(`two processes behind ${name} are restarted in turn`, {
+  void t.test(`clients behind ${name} survive a rolling restart`, {
     skip: skipWithout(name)
   }, async (t) => {
     const start = async (port: number): Promise<App> => {
       const { app } = buildApp(t)
       await app.register(websock)
-      // While it ends, it answers 503.
+      // While it shuts down, it responds with 503.
       app.get('/', { websocketHandler: { terminate: () => later(200) } })
       await app.listen({ port })
       return app
@@ -100,7 +100,7 @@ for (const proxy of PROXIES) {
   })
 }
 
-/** Starts a proxy with the configuration of the page, before two ports. Resolves with its own. */
+/** Starts a proxy with the page's configuration in front of two ports, and returns its port. */
 async function startProxy (
   t: Test, { name, wrap, args }: Proxy, ports: readonly [number, number]
 ): Promise<number> {
@@ -127,7 +127,7 @@ const [, PROGRAM = ''] = /```js\n(import cluster[^]*?)```/.exec(
   readPage('docs/deployment/multiple-processes.md')
 ) ?? []
 
-// pm2 and systemd signal every process; the first process signals the others once more.
+// pm2 and systemd signal every process; the primary then signals the workers again.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   void t.test(`a crashed process is replaced; ${signal} closes clients with 1012`, async (t) => {
     const folder = mkdtempSync(join(ROOT, 'recipe-'))
