@@ -21,7 +21,7 @@ export function allowedValues (
   return findLiterals(payload, readField, components)
 }
 
-/** Applies `read` to a schema, or else to a part of its `allOf`, or else to all its alternatives. */
+/** Applies `read` to a schema, else to a part of its `allOf`, else to all its alternatives. */
 function findLiterals (
   given: DocumentSchema,
   read: (schema: DocumentSchema) => readonly Literal[] | undefined,

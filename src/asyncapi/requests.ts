@@ -168,7 +168,7 @@ function describeResult ({ name, isJoin, schema }: Kind, options: ChannelOptions
 function describeError (options: ChannelOptions): AsyncApiMessage {
   return {
     name: 'error reply',
-    summary: 'The request failed. The connection stays open',
+    summary: 'The request failed',
     ...describeEncoding(options),
     payload: objectOf({ $reply: REPLY_REF, error: ERROR }),
     correlationId: REPLY_CORRELATION,

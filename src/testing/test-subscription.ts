@@ -62,7 +62,7 @@ export class JoinState {
  *
  * @example
  * const room = await client.join({ event: 'open', id: 'lobby' })
- * await app.websock.broadcast('room:lobby', { event: 'line', text: 'hi' })
+ * app.websock.broadcast('room:lobby', { event: 'line', text: 'hi' })
  * assert.equal((await room.next('line')).text, 'hi')
  * await room.leave()
  */

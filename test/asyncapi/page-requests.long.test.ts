@@ -74,7 +74,7 @@ void t.test("labels a join's messages, and counts them", options, async (t) => {
   await send(page, { event: 'watch', aisle: 'a' })
   await send(page, { event: 'watch', aisle: '<b>b</b>' })
   await page.waitForSelector('.joins li:nth-child(2)')
-  await app.websock.broadcast('aisle:a', { event: 'offer', item: 'tea' })
+  app.websock.broadcast('aisle:a', { event: 'offer', item: 'tea' })
   t.equal(await entry(page, 'offer').locator('.tag').innerText(), 'watch #1')
   t.strictSame(await page.locator('.joins .status').allInnerTexts(), ['joined', '1 received'])
   t.equal(await page.locator('.log .warning, .joins b').count(), 0)

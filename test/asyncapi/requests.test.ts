@@ -97,7 +97,7 @@ void t.test("each frame of a real session matches the document's message", async
   t.strictSame(await exchange({ event: 'watch', aisle: 'a', ref: 'j', since: '' }), [
     ['receive.watch'], ['result.watch']
   ])
-  await app.websock.broadcast('aisle:a', { event: 'offer', item: 'tea' })
+  app.websock.broadcast('aisle:a', { event: 'offer', item: 'tea' })
   t.strictSame(keysMatching(document, await client.next()), ['send.offer'])
   t.strictSame(await exchange({ event: 'evict', aisle: 'a' }), [['receive.evict'], ['ended']])
   t.strictSame(keysMatching(document, { $leave: 'j' }), ['leave'])

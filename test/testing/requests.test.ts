@@ -128,7 +128,7 @@ void t.test('connect: each join receives the messages of its own topics', async 
   const first = await client.join({ event: 'watch', aisle: 'a' })
   const twin = await client.join({ event: 'watch', aisle: 'a' })
   const other = await client.join({ event: 'watch', aisle: 'b' })
-  await app.websock.broadcast('aisle:a', OFFER)
+  app.websock.broadcast('aisle:a', OFFER)
   t.equal(first.result.aisle, 'a')
   t.strictSame(await first.next(), OFFER)
   t.equal((await twin.next('offer')).item, 'tea')

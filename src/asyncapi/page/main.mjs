@@ -43,7 +43,8 @@ function showHash (model, views) {
   if (!views.has(id)) views.set(id, channelView(channel, model))
   const view = views.get(id)
   main.replaceChildren(view)
-  const message = [...view.querySelectorAll('.message')].find(({ dataset }) => dataset.key === key)
+  const message = [...view.querySelectorAll('[data-key]')]
+    .find(({ dataset }) => dataset.key === key)
   if (message !== undefined) {
     message.open = true
     view.dataset.tab = 'about'
@@ -152,7 +153,7 @@ function listenToKeys () {
     } else if (event.key === 'Escape') setMenu(false)
   })
   byId('nav').addEventListener('keydown', (event) => {
-    const links = [...find('results').querySelectorAll('a')]
+    const links = [...byId('results').querySelectorAll('a')]
     const step = { ArrowDown: 1, ArrowUp: -1 }[event.key]
     if (step !== undefined) {
       event.preventDefault()
