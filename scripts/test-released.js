@@ -21,6 +21,9 @@ const ENTRIES = new Set([
   'asyncapi/index', 'engines/redis-engine', 'engines/nats-engine', 'engines/local-engine',
   'engines/postgres-engine'
 ].map((name) => `src/${name}.ts`))
+// The test helpers of 0.4.0 also import these utilities of the test kit. Without this exception,
+// every test that opens a connection would count as a test of internals, and would not run.
+const TEST_UTILITIES = new Set(['src/testing/changes.ts', 'src/testing/engines/node.ts'])
 // These test docs, size budgets and layout, which are not promises to programs.
 const NOT_PROGRAMS = /^test\/((docs|packaging|types|hostile|released)\/|client\/size\.|[^/]+$)/
 const NOT_IN_CI = /\.(long|hand)\.test\.ts$/
@@ -113,7 +116,8 @@ function compileDocs (tree) {
 /** Whether a file is a test that CI runs and that imports only public entries. */
 function isProgram (tree, file) {
   return file.endsWith('.test.ts') && !NOT_IN_CI.test(file) && !NOT_PROGRAMS.test(file) &&
-    reachedFrom(tree, file).every((name) => !name.startsWith('src/') || ENTRIES.has(name))
+    reachedFrom(tree, file).every((name) =>
+      !name.startsWith('src/') || ENTRIES.has(name) || TEST_UTILITIES.has(name))
 }
 
 /** Whether a test differs from its copies in the current tree and in every later release. */
