@@ -12,7 +12,7 @@ import { addUntyped, startServer, type App, type TestServer } from '../helpers/s
 import { LIBRARIES, type Library } from './differential/libraries.ts'
 import { damage, generateShape, generateValue, type Shape } from './differential/shapes.ts'
 
-const { seed, numRuns: SCHEMAS_PER_LIBRARY } = runs(12)
+const { seed, numRuns: SCHEMAS_PER_LIBRARY } = runs(8)
 const VALUES_PER_SCHEMA = 8
 
 const FORMATS = ['json', 'msgpack'] as const

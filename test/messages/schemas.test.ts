@@ -264,7 +264,9 @@ for (const [library, schema] of Object.entries(LIBRARY_SCHEMAS)) {
 }
 
 void t.test('delivers an info to another node without transforming it again', async (t) => {
+  const Path: z.ZodType = z.lazy(() => z.union([z.stringbool(), z.array(Path)]))
   const info = z.object({
+    path: Path,
     price: z.codec(z.int(), z.number(), euros),
     tags: z.string().transform((list) => list.split(',')),
     total: z.number().transform((net) => net * 2),
@@ -291,7 +293,7 @@ void t.test('delivers an info to another node without transforming it again', as
   const [publisher, subscriber] = [await startNode(), await startNode()]
   await (await connect(t, subscriber.url('/'))).next()
 
-  const part = { price: 12.5, tags: ['a', 'b'], total: 10 }
+  const part = { path: [[true]], price: 12.5, tags: ['a', 'b'], total: 10 }
   const order = { ...part, parts: [part] }
   publisher.app.websock.publish('orders', { ...part, price: 'invalid' })
   publisher.app.websock.publish('orders', order)

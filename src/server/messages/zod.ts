@@ -75,7 +75,9 @@ function copyOutputSide (value: unknown, copies: Map<ZodSchema, ZodSchema>): unk
   const known = copies.get(value)
   if (known !== undefined) return known
 
-  const fields = Object.fromEntries(Object.entries(def).map(([key, child]) => [key, copy(child)]))
+  // zod caches the target of `lazy` in a private key, which must not be carried over.
+  const entries = Object.entries(def).filter(([key]) => !key.startsWith('_'))
+  const fields = Object.fromEntries(entries.map(([key, child]) => [key, copy(child)]))
   // Recursion passes through `lazy` or a getter in `shape`, so both are copied on demand.
   if (def.type === 'lazy') fields.getter = () => copy(innerType)
   if (def.type === 'object') fields.shape = mapLazily(def.shape as object, copy)
