@@ -3,7 +3,9 @@ import { postgresEngine } from '../../src/engines/postgres-engine.ts'
 import type { EngineHarness } from '../../src/testing/engines/index.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { forkEngines, runConformance } from '../helpers/engines.ts'
-import { createPool, startPostgres, startStandby, type PostgresServer } from '../helpers/postgres.ts'
+import {
+  createPool, startPostgres, startStandby, type PostgresServer
+} from '../helpers/postgres.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { testTwoNodes } from '../pubsub/two-nodes.ts'

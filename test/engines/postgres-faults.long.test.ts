@@ -91,9 +91,9 @@ async function inject (faults: ReadonlyArray<() => Promise<unknown>>): Promise<v
 
 /** Starts three nodes. `killOne` kills the next one with SIGKILL, and starts it again. */
 async function startCluster (t: Teardown, server: PostgresServer) {
-  const start = (port: number): Promise<ServerProcess> => startServerProcess(t, 'kept-node.js', [], {
-    BROKER: 'postgres', BROKER_PORTS: `[${server.port}]`, KEEPS_ALL: 'true', PORT: `${port}`
-  })
+  const env = { BROKER: 'postgres', BROKER_PORTS: `[${server.port}]`, KEEPS_ALL: 'true' }
+  const start = (port: number): Promise<ServerProcess> =>
+    startServerProcess(t, 'kept-node.js', [], { ...env, PORT: `${port}` })
   const nodes = await Promise.all([1, 2, 3].map(async () => start(await findFreePort())))
   for (const node of nodes) await until(() => node.ask<boolean>('is ready'))
   async function killOne (): Promise<void> {
@@ -105,7 +105,7 @@ async function startCluster (t: Teardown, server: PostgresServer) {
   return { ports: nodes.map(({ port }) => port), killOne }
 }
 
-/** Runs transactions until the signal aborts, and rolls back a fifth. Resolves with their number. */
+/** Runs transactions until the signal aborts. Rolls back a fifth, and resolves with how many. */
 async function write (pool: Pool, counter: string, signal: AbortSignal): Promise<number> {
   let rollbacks = 0
   while (!signal.aborted) {

@@ -1,13 +1,13 @@
 import Fastify from 'fastify'
 import type { Pool } from 'pg'
 import t from 'tap'
-import { postgresEngine } from '../../src/engines/postgres-engine.ts'
+import { postgresEngine, postgresSchema } from '../../src/engines/postgres-engine.ts'
 import websock, { typed, type EngineLog } from '../../src/index.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { connect } from '../helpers/client.ts'
 import { startEngine } from '../helpers/engines.ts'
 import { hear, join, keep, room, send } from '../helpers/kept-rooms.ts'
-import { sayInSql, startPostgresRooms } from '../helpers/postgres-rooms.ts'
+import { begin, sayInSql, startPostgresRooms } from '../helpers/postgres-rooms.ts'
 import { createDatabase, startPostgres } from '../helpers/postgres.ts'
 import { until } from '../helpers/until.ts'
 
@@ -106,6 +106,22 @@ void t.test('message history in PostgreSQL', { skip: skipWithout('postgres') }, 
     t.equal(retried?.isNew, false)
     await sweepAfter(pool, HOUR_MS)
     t.strictSame(await countRows(pool, 'marks'), [0])
+  })
+
+  await t.test("looks up an id without scanning the topic's other ids", async (t) => {
+    const pool = await createDatabase(t, server)
+    // Statistics that say that no topic has many ids.
+    await pool.query(postgresSchema())
+    await pool.query('VACUUM ANALYZE websock.marks')
+    const transaction = await begin(t, pool)
+    await transaction.query(`
+      SET LOCAL enable_seqscan = off;
+      SELECT websock.broadcast('busy', '{}', 10, 60000, n::text) FROM generate_series(1, 500) AS n;
+      SELECT websock.relay()`)
+    const { rows: [{ visited }] } = await transaction.query(`
+      SELECT sum(pg_stat_get_xact_tuples_returned(indexrelid))::int AS visited
+      FROM pg_index WHERE indrelid = 'websock.marks'::regclass`)
+    t.ok(visited <= 500, `${visited} index entries were visited`)
   })
 
   await t.test('deletes expired rows in the background, and an unused topic last', async (t) => {

@@ -46,6 +46,26 @@ void t.test('reports the backlog while the relay is blocked', { skip }, async (t
   await until(() => backlog() === 0)
 })
 
+void t.test('names the remedy while commits stall, and stores once', { skip }, async (t) => {
+  const server = await startPostgres(t)
+  const node = await startPostgresRooms(t, createPool(t, server.port))
+  const client = await join(t, node, '/rooms/a')
+  // After a restart, the setting applies to the very first commit.
+  await server.query("ALTER SYSTEM SET synchronous_standby_names = 'missing'")
+  await server.stop()
+  await until(() => !node.app.websock.ready())
+  await server.start()
+  await until(() => node.app.websock.ready())
+
+  const sent = node.say('a', 1)
+
+  await until(() => node.logs.some(({ err }) => /synchronous standby/.test(err?.message ?? '')))
+  await server.configure('synchronous_standby_names', '')
+  await sent
+  await node.say('a', 2)
+  t.strictSame(await hear(client, 2), [1, 2])
+})
+
 void t.test('names the remedy for PgBouncer in transaction mode', withPgBouncer, async (t) => {
   const pool = await startPgBouncer(t, await startPostgres(t), 'transaction')
   const { reasons } = await startEngine(t, postgresEngine(pool), 'down')

@@ -22,7 +22,11 @@ BEGIN
   FOR message IN SELECT * FROM unnest(new_marks, payloads) AS given (mark, payload) LOOP
     id := NULL;
     IF message.mark IS NOT NULL THEN
-      SELECT entry_id INTO id FROM @schema@.marks WHERE topic = state.topic AND mark = message.mark;
+      -- Only the primary key supports this comparison. Given "topic = ...", the planner may choose
+      -- the other index, and scan all marks of a topic that its statistics do not know to be busy.
+      SELECT entry_id INTO id FROM @schema@.marks
+      WHERE mark = message.mark
+        AND (mark, topic) BETWEEN (message.mark, state.topic) AND (message.mark, state.topic);
     END IF;
     is_new := id IS NULL;
     IF is_new THEN

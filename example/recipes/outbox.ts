@@ -1,0 +1,60 @@
+import { setTimeout as delay } from 'node:timers/promises'
+import type { FastifyPluginAsync } from 'fastify'
+import { topic } from 'fastify-websock'
+import type { Pool } from 'pg'
+
+interface OrderChanged { event: 'order', id: number, status: string }
+interface OutboxRow { id: string, message: OrderChanged }
+
+export const orders = topic<{ Message: OrderChanged }>('orders', {
+  keep: { messages: 1_000, ms: 120_000 }
+})
+
+const BATCH_SIZE = 100
+const POLL_MS = 50
+
+/** Broadcasts the committed rows of the table `outbox`. Register it on every node. */
+export const outboxRelay: FastifyPluginAsync<{ db: Pool }> = async (app, { db }) => {
+  const closing = new AbortController()
+  let running: Promise<void> | undefined
+
+  /** Resolves with false if the message is not confirmed, and has to be retried. */
+  async function broadcastRow ({ id, message }: OutboxRow): Promise<boolean> {
+    try {
+      // The id makes a second broadcast of this row a no-op, on any node.
+      return await app.websock.broadcast(orders, message, { id: ['outbox', id] }) !== undefined
+    } catch (error) {
+      // A retry would fail again, and block all rows behind this one.
+      app.log.error({ err: error, id }, 'dropping an invalid outbox row')
+      return true
+    }
+  }
+
+  /** Resolves with true if more rows may be waiting. */
+  async function relayBatch (): Promise<boolean> {
+    const { rows } = await db.query<OutboxRow>(
+      'SELECT id, message FROM outbox ORDER BY id LIMIT $1', [BATCH_SIZE]
+    )
+    const results = await Promise.all(rows.map(broadcastRow))
+    if (rows.length === 0 || results.includes(false)) return false
+    await db.query('DELETE FROM outbox WHERE id = ANY ($1)', [rows.map(({ id }) => id)])
+    return rows.length === BATCH_SIZE
+  }
+
+  async function relayUntilClosed (): Promise<void> {
+    while (!closing.signal.aborted) {
+      try {
+        if (await relayBatch()) continue
+      } catch (error) {
+        app.log.error({ err: error }, 'the outbox relay has failed, and will retry')
+      }
+      await delay(POLL_MS)
+    }
+  }
+
+  app.addHook('onReady', async () => { running = relayUntilClosed() })
+  app.addHook('preClose', async () => {
+    closing.abort()
+    await running
+  })
+}
