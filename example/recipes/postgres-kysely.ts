@@ -1,0 +1,13 @@
+import { encodeBroadcast } from 'fastify-websock/postgres'
+import { sql, type Kysely } from 'kysely'
+import { orders } from './postgres-orders.ts'
+
+interface Database { orders: { id: number, status: string } }
+
+export async function setStatus (db: Kysely<Database>, id: number, status: string): Promise<void> {
+  await db.transaction().execute(async (transaction) => {
+    await transaction.updateTable('orders').set({ status }).where('id', '=', id).execute()
+    const message = encodeBroadcast(orders, { event: 'order', id, status })
+    await sql`SELECT websock.broadcast(${message})`.execute(transaction)
+  })
+}

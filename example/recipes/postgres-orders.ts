@@ -1,0 +1,26 @@
+import { topic } from 'fastify-websock'
+import { encodeBroadcast } from 'fastify-websock/postgres'
+import type { Pool } from 'pg'
+
+interface OrderChanged { event: 'order', id: number, status: string }
+
+export const orders = topic<{ Message: OrderChanged }>('orders', {
+  keep: { messages: 1_000, ms: 120_000 }
+})
+
+/** Updates an order, and notifies the followers of `orders` if the update commits. */
+export async function setStatus (pool: Pool, id: number, status: string): Promise<void> {
+  const client = await pool.connect()
+  try {
+    await client.query('BEGIN')
+    await client.query('UPDATE orders SET status = $1 WHERE id = $2', [status, id])
+    const message = encodeBroadcast(orders, { event: 'order', id, status })
+    await client.query('SELECT websock.broadcast($1)', [message])
+    await client.query('COMMIT')
+  } catch (error) {
+    await client.query('ROLLBACK')
+    throw error
+  } finally {
+    client.release()
+  }
+}

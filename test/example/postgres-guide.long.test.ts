@@ -1,0 +1,82 @@
+import { Kysely, PostgresDialect } from 'kysely'
+import type { Pool } from 'pg'
+import t, { type Test } from 'tap'
+import { postgresSchema } from '../../src/engines/postgres-engine.ts'
+import { typed, type KeptTopic } from '../../src/index.ts'
+import { readPage } from '../docs/pages.ts'
+import { skipWithout } from '../helpers/browser.ts'
+import { connect } from '../helpers/client.ts'
+import { startPostgresRooms } from '../helpers/postgres-rooms.ts'
+import { createDatabase, createPool, startPostgres } from '../helpers/postgres.ts'
+
+type SetStatus<Database> = (db: Database, id: number, status: string) => Promise<void>
+
+const withPg = require('../../example/dist/recipes/postgres-orders.js') as {
+  orders: KeptTopic<object>, setStatus: SetStatus<Pool>
+}
+const withKysely = require('../../example/dist/recipes/postgres-kysely.js') as {
+  setStatus: SetStatus<Kysely<unknown>>
+}
+
+void t.test('the code of the PostgreSQL guide', { skip: skipWithout('postgres') }, async (t) => {
+  const server = await startPostgres(t)
+
+  /** Creates one order, which cannot be committed with the status `invalid`. */
+  async function createOrders (t: Test): Promise<Pool> {
+    const pool = await createDatabase(t, server)
+    await pool.query(postgresSchema())
+    await pool.query(`
+      CREATE TABLE orders (id int PRIMARY KEY, status text UNIQUE DEFERRABLE INITIALLY DEFERRED);
+      INSERT INTO orders VALUES (1, 'new'), (2, 'invalid')`)
+    return pool
+  }
+
+  /** Checks that a follower receives an update that commits, and none that fails at its commit. */
+  async function checkUpdates (
+    t: Test, enginePool: Pool, setStatus: (status: string) => Promise<unknown>
+  ): Promise<void> {
+    const node = await startPostgresRooms(t, enginePool, {}, (app) => {
+      app.get('/orders', {
+        schema: { websocket: { send: typed<object>() } },
+        websocketHandler: { init: async (_request, ws) => ws.push(await ws.follow(withPg.orders)) }
+      })
+    })
+    const client = await connect(t, node.url('/orders'))
+    await client.next()
+    await t.rejects(setStatus('invalid'), /duplicate key/)
+    await setStatus('paid')
+    t.hasStrict(await client.nextJson(), { event: 'order', id: 1, status: 'paid' })
+  }
+
+  await t.test('broadcasts in a transaction of pg', async (t) => {
+    const pool = await createOrders(t)
+    await checkUpdates(t, pool, (status) => withPg.setStatus(pool, 1, status))
+  })
+
+  await t.test('broadcasts in a transaction of Kysely', async (t) => {
+    const pool = await createOrders(t)
+    const db = new Kysely({ dialect: new PostgresDialect({ pool }) })
+    await checkUpdates(t, pool, (status) => withKysely.setStatus(db, 1, status))
+  })
+
+  await t.test('broadcasts from a trigger, with only the documented grants', async (t) => {
+    const owner = await createOrders(t)
+    await owner.query(`
+      CREATE ROLE app_engine LOGIN; CREATE ROLE app_writer LOGIN;
+      GRANT SELECT, UPDATE ON orders TO app_writer`)
+    await owner.query(sqlBlockWith('CREATE TRIGGER'))
+    await owner.query(sqlBlockWith('GRANT USAGE'))
+    const poolOf = (user: string): Pool =>
+      createPool(t, server.port, { database: owner.options.database, user })
+    const writer = poolOf('app_writer')
+    await checkUpdates(t, poolOf('app_engine'), (status) =>
+      writer.query('UPDATE orders SET status = $1 WHERE id = 1', [status]))
+  })
+})
+
+function sqlBlockWith (text: string): string {
+  const blocks = readPage('docs/deployment/postgresql.md').match(/(?<=^```sql\n)[^]*?(?=^```)/gm)
+  const block = blocks?.find((each) => each.includes(text))
+  if (block === undefined) throw new Error(`the guide has no SQL block with ${text}`)
+  return block
+}
