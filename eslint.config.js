@@ -26,7 +26,7 @@ module.exports = [
     }
   },
   {
-    files: ['src/**/*.ts', 'test/**/*.ts', 'example/**/*.ts'],
+    files: ['src/**/*.ts', 'test/**/*.ts', 'example/**/*.{ts,tsx}'],
     languageOptions: { parserOptions: { projectService: true } },
     plugins: { '@typescript-eslint': plugins['typescript-eslint'].plugin },
     rules: {

@@ -11,12 +11,13 @@ import { openEngine } from './engine.ts'
 import { firstSignal } from './first-signal.ts'
 import { gossip } from './gossip/gossip.ts'
 import { DEMO_GAMES, readGames } from './gossip/known-games.ts'
+import { inbox } from './inbox/server/inbox.ts'
 import { metrics } from './metrics.ts'
 import { pages, version } from './pages.ts'
 import { stream } from './stream.ts'
 import { runWorkers } from './workers.ts'
 
-const { GOSSIP_GAMES, GOSSIP_HEARTBEAT_MS, GOSSIP_ADMIN_TOKEN } = process.env
+const { GOSSIP_GAMES, GOSSIP_HEARTBEAT_MS, GOSSIP_ADMIN_TOKEN, INBOX_SECRET } = process.env
 /** The number of processes that share the port. */
 const workers = Number(process.env['WORKERS'] || 1)
 
@@ -45,6 +46,8 @@ async function main (): Promise<void> {
   await app.register(chat)
   await app.register(stream)
   await app.register(answer)
+  // The demo accounts have no passwords, so a public default for the secret gives nothing away.
+  await app.register(inbox, { secret: INBOX_SECRET || 'demo' })
   await app.register(gossip, {
     games: GOSSIP_GAMES ? readGames(GOSSIP_GAMES) : DEMO_GAMES,
     heartbeatMs: Number(GOSSIP_HEARTBEAT_MS || 15_000),
