@@ -116,6 +116,7 @@ void t.test('message history in PostgreSQL', { skip: skipWithout('postgres') }, 
     const transaction = await begin(t, pool)
     await transaction.query(`
       SET LOCAL enable_seqscan = off;
+      SELECT websock.open_channel();
       SELECT websock.broadcast('busy', '{}', 10, 60000, n::text) FROM generate_series(1, 500) AS n;
       SELECT websock.relay()`)
     const { rows: [{ visited }] } = await transaction.query(`
