@@ -1,7 +1,7 @@
 'use strict'
 
-// Builds the site of docs/ into docs/.vitepress/dist. Installs VitePress first where it is not
-// there; after that no network is needed.
+// Builds the documentation site into docs/.vitepress/dist. The first run installs VitePress, and
+// later runs need no network.
 const { execFileSync } = require('node:child_process')
 const { existsSync } = require('node:fs')
 const { join } = require('node:path')

@@ -12,6 +12,8 @@ export default defineConfig({
     /^(\.\/)?(\.\.\/)+(example|test|bench|src|README|SECURITY|CHANGELOG)/
   ],
   markdown: {
+    // The highlighter has no grammar for PromQL, and that of SQL is close enough.
+    languageAlias: { promql: 'sql' },
     // Generate the same anchors as GitHub, so that a link to a heading works in both places.
     anchor: {
       slugify: (heading) =>

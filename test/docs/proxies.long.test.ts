@@ -41,7 +41,7 @@ const PROXIES: readonly Proxy[] = [
 
 for (const proxy of PROXIES) {
   const { name } = proxy
-  void t.test(`${name} forwards the upgrade and the host`, { skip: skipWithout(name) }, async (t) => {
+  void t.test(`${name} forwards the upgrade`, { skip: skipWithout(name) }, async (t) => {
     const server = await startServer(t, (app) => app.get('/ws', {
       websocketHandler: {
         init: ({ request }, ws) => ws.push(request.ip, {}),
