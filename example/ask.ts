@@ -1,43 +1,66 @@
 import { randomUUID } from 'node:crypto'
-import { EventEmitter, once } from 'node:events'
 import { Type, type Static } from '@fastify/type-provider-typebox'
 import type { FastifyInstance } from 'fastify'
 import { topic } from 'fastify-websock'
 
-const question = Type.String({ maxLength: 36 })
-/** What the person is sent, on a kept topic of theirs. */
+/** Must be shorter than the retention of the kept topic, which has to replay the question. */
+const DECISION_TIMEOUT_MS = 30 * 60_000
+
+const QuestionId = Type.String({ pattern: '^[\\w-]{0,36}$' })
+
+/** The messages to the user, on a kept topic that their pages follow. */
 export const Asked = Type.Union([
-  Type.Object({ event: Type.Literal('question'), question, text: Type.String() }),
-  Type.Object({ event: Type.Literal('decided'), question, allow: Type.Boolean() })
+  Type.Object({ event: Type.Literal('question'), question: QuestionId, text: Type.String() }),
+  Type.Object({ event: Type.Literal('decided'), question: QuestionId, allow: Type.Boolean() })
 ])
-/** What any page of the person sends back. */
-export const Decide =
-  Type.Object({ event: Type.Literal('decide'), question, allow: Type.Boolean() })
 
-const decision = (id: string) => topic<{ Info: boolean }>(`decision ${id}`)
-type Tell = (message: Static<typeof Asked>) => Promise<unknown>
+/** The user's decision, from any of their pages. */
+export const Decide = Type.Object({
+  event: Type.Literal('decide'),
+  question: QuestionId,
+  allow: Type.Boolean()
+})
 
-/** Asks before it happens. `tell` sends to the kept topic. Waits until the person decides. */
+const decisionsOf = (question: string) => topic<{ Info: boolean }>(`decision ${question}`)
+
+/**
+ * Asks the user for approval, and resolves with their decision. Resolves with false if they do not
+ * decide in time, and rejects when `signal` is aborted.
+ *
+ * @param send Adds a message to the kept topic.
+ */
 export async function ask (
-  app: FastifyInstance, text: string, tell: Tell, signal: AbortSignal
+  app: FastifyInstance,
+  text: string,
+  send: (message: Static<typeof Asked>) => Promise<unknown>,
+  signal: AbortSignal
 ): Promise<boolean> {
-  const [question, decisions] = [randomUUID(), new EventEmitter()]
-  const unsubscribe = app.websock.subscribe(decision(question), {
-    handleInfo: (allow) => { decisions.emit('decided', allow) }
+  signal.throwIfAborted()
+  const question = randomUUID()
+
+  let settle: (allow: boolean) => void
+  const decision = new Promise<boolean>((resolve) => { settle = resolve })
+  const deny = (): void => settle(false)
+  const unsubscribe = app.websock.subscribe(decisionsOf(question), {
+    handleInfo: (allow) => settle(allow)
   })
+  const timer = setTimeout(deny, DECISION_TIMEOUT_MS)
+  signal.addEventListener('abort', deny)
+
   try {
-    const [[allow]] = await Promise.all([
-      once(decisions, 'decided', { signal }) as Promise<[boolean]>,
-      tell({ event: 'question', question, text })
-    ])
-    await tell({ event: 'decided', question, allow })
+    await send({ event: 'question', question, text })
+    const allow = await decision
+    signal.throwIfAborted()
+    await send({ event: 'decided', question, allow })
     return allow
   } finally {
     unsubscribe()
+    clearTimeout(timer)
+    signal.removeEventListener('abort', deny)
   }
 }
 
-/** Hands a decision to whoever asks, on any node. */
+/** Passes a decision to the `ask` call that waits for it, on any node. */
 export function decide (app: FastifyInstance, { question, allow }: Static<typeof Decide>): void {
-  app.websock.publish(decision(question), allow)
+  app.websock.publish(decisionsOf(question), allow)
 }

@@ -1,22 +1,25 @@
-import {
-  Type, type FastifyPluginAsyncTypebox, type Static
-} from '@fastify/type-provider-typebox'
-import { topic } from 'fastify-websock'
+import { Type, type FastifyPluginAsyncTypebox, type Static } from '@fastify/type-provider-typebox'
+import { topic, typed, type WebsocketTimer } from 'fastify-websock'
 
-const LAST = 50
+const HISTORY_LENGTH = 50
+/** A user who reconnects within this time is not reported as having left. */
+const LEAVE_DELAY_MS = 3000
+const BROKER_TIMEOUT_MS = 2000
 
 const Nick = Type.String({
   minLength: 1,
   maxLength: 32,
-  description: 'a name in the room',
+  description: 'The name of a user',
   examples: ['ann']
 })
-const At = Type.Integer({ description: 'milliseconds since 1970' })
-
+const At = Type.Integer({ description: 'Unix time in milliseconds' })
 const Ref = Type.Unsafe<string | undefined>(Type.String({
   minLength: 1,
   maxLength: 64,
-  description: 'chosen by the client: a message that it repeats with the same one is said once'
+  description: 'A random id from the client. A retry with the same ref is deduplicated.'
+}))
+const Position = Type.Optional(Type.String({
+  description: 'The position in the history. Pass it as `since` when reconnecting.'
 }))
 
 const ToServer = Type.Union([
@@ -26,15 +29,10 @@ const ToServer = Type.Union([
       text: Type.String({ minLength: 1, maxLength: 2000 }),
       ref: Type.Optional(Ref)
     },
-    {
-      title: 'Say something to all clients in the room',
-      examples: [{ event: 'say', text: 'Hello!' }]
-    }
+    { title: 'Send a message to the room', examples: [{ event: 'say', text: 'Hello!' }] }
   )
 ])
-const Position = Type.Optional(Type.String({
-  description: 'where the client stands now: the `since` of its next connection'
-}))
+
 const Said = Type.Object(
   {
     event: Type.Literal('said'),
@@ -44,33 +42,39 @@ const Said = Type.Object(
     ref: Type.Optional(Ref),
     position: Position
   },
-  { title: 'A client said something' }
+  { title: 'A chat message' }
 )
 const ToClient = Type.Union([
   Said,
-  Type.Object({ event: Type.Literal('joined'), nick: Nick, at: At }, { title: 'A client joined' }),
-  Type.Object({ event: Type.Literal('left'), nick: Nick, at: At }, { title: 'A client left' }),
+  Type.Object({ event: Type.Literal('joined'), nick: Nick, at: At }, { title: 'A user joined' }),
+  Type.Object({ event: Type.Literal('left'), nick: Nick, at: At }, { title: 'A user left' }),
   Type.Object(
     {
       event: Type.Literal('here'),
       nicks: Type.Array(Nick),
       position: Position,
       recovered: Type.Optional(Type.Boolean({
-        description: `true: all messages behind \`since\` follow; false: only the last ${LAST}`
+        description:
+          `If true, all messages after \`since\` follow. If false, the last ${HISTORY_LENGTH} do.`
       }))
     },
-    { title: 'The clients in the room: the first message' }
+    { title: 'The users in the room: the first message' }
   ),
-  Type.Object({ ref: Ref }, { title: 'The message with this ref has been said' })
+  Type.Object({ ref: Ref }, { title: 'Acknowledges the message with this ref' })
 ])
 
-/** What is said in a room. It is kept for clients that come back. */
-const talk = (room: string) =>
-  topic<{ Message: Static<typeof Said> }>(room, { keep: { messages: LAST, ms: 86_400_000 } })
+/** The messages of a room, kept for clients that reconnect. */
+function history (room: string) {
+  return topic<{ Message: Static<typeof Said> }>(room, {
+    keep: { messages: HISTORY_LENGTH, ms: 86_400_000 }
+  })
+}
 
 /**
- * A chat with rooms. A message is broadcast to all sockets in the room, on every node when there is
- * an engine. docs/guides/message-history.md explains how nothing is missed.
+ * A chat with one room per connection, presence and message history.
+ *
+ * It acknowledges messages itself so that it also runs on engines without history, such as NATS.
+ * Where there is history, recipes/message-history.ts does the same with less code.
  */
 export const chat: FastifyPluginAsyncTypebox = async (app) => {
   const listNicks = (room: string): string[] =>
@@ -80,8 +84,8 @@ export const chat: FastifyPluginAsyncTypebox = async (app) => {
     schema: {
       summary: 'A chat with rooms',
       description:
-        'A message goes to all clients in the room, the sender included. The last ' +
-        `${LAST} are kept for a day, for clients with a \`since\`.`,
+        'A message goes to all clients in the room, including the sender. The last ' +
+        `${HISTORY_LENGTH} are kept for a day, and replayed to clients that pass \`since\`.`,
       tags: ['demo'],
       params: Type.Object({
         room: Type.String({ minLength: 1, maxLength: 64, examples: ['lobby'] })
@@ -89,44 +93,62 @@ export const chat: FastifyPluginAsyncTypebox = async (app) => {
       querystring: Type.Object({
         nick: Nick,
         since: Type.Optional(Type.String({
-          description: 'the newest `position` that the client has; empty at its first visit'
+          description: 'The last `position` that the client received. Empty on a first visit.'
         }))
       }),
-      websocket: { receive: ToServer, send: ToClient }
+      websocket: { receive: ToServer, send: ToClient, info: typed<{ left: string }>() }
     },
     websocketHandler: {
       async init ({ params, query: { nick, since } }, ws) {
         const room = `chat ${params.room}`
         ws.subscribe(room)
         ws.track(room, nick)
-        // A client without a `since` knows no history: it gets what is said from now on.
-        const last = since === undefined ? 0 : LAST
-        const followed = await ws.follow(talk(room), since, { last })
-        return ws.push({
-          event: 'here',
-          nicks: listNicks(room),
-          ...(since !== undefined && followed)
-        }, { room, nick })
+
+        // A client that passes no `since` gets live messages only.
+        const wantsHistory = since !== undefined
+        const last = wantsHistory ? HISTORY_LENGTH : 0
+        const followed = await ws.follow(history(room), since, { last })
+
+        // The users who have disconnected, each with the timer that will report it.
+        const leaving = new Map<string, WebsocketTimer>()
+        const here = { event: 'here', nicks: listNicks(room) } as const
+        return ws.push(wantsHistory ? { ...here, ...followed } : here, { room, nick, leaving })
       },
       on: {
         event: {
           async say ({ text, ref }, { room, nick }, ws) {
-            const position = await app.websock.broadcast(talk(room), {
-              event: 'said', from: nick, text, at: Date.now(), ref
-            }, { id: [nick, ref] })
-            // A client without a `ref` expects no answer.
-            if (position !== undefined && ref !== undefined) return ws.push({ ref })
+            const said = { event: 'said', from: nick, text, at: Date.now(), ref } as const
+            const send = () => app.websock.broadcast(history(room), said, { id: [nick, ref] })
+            // A client that sends no ref expects no acknowledgement, and does not retry.
+            if (ref === undefined) return send()
+
+            // An engine without history would deliver the message to this node only.
+            const isBrokerUp = await app.websock.engineReady({ timeoutMs: BROKER_TIMEOUT_MS })
+            const position = isBrokerUp ? await send() : undefined
+            // The message is at most buffered, so the client must reconnect and retry it.
+            if (position === undefined) return ws.stop('normal', [1013, 'broker away'])
+            return ws.push({ ref })
           }
         }
       },
-      handlePresence: ({ joins, leaves }, _state, ws) =>
-        ws.push([
-          ...leaves.filter(({ last }) => last)
-            .map(({ key }) => ({ event: 'left' as const, nick: key, at: Date.now() })),
-          ...joins.filter(({ first }) => first)
-            .map(({ key }) => ({ event: 'joined' as const, nick: key, at: Date.now() }))
-        ]),
-      handleGap: (_gap, { room }, ws) => ws.push({ event: 'here', nicks: listNicks(room) })
+      handlePresence ({ joins, leaves }, { leaving }, ws) {
+        for (const { key: nick } of leaves.filter(({ last }) => last)) {
+          leaving.get(nick)?.cancel()
+          leaving.set(nick, ws.postAfter({ left: nick }, LEAVE_DELAY_MS))
+        }
+        for (const { key: nick } of joins.filter(({ first }) => first)) {
+          leaving.get(nick)?.cancel()
+          const hasReconnected = leaving.delete(nick)
+          if (!hasReconnected) ws.send({ event: 'joined', nick, at: Date.now() })
+        }
+      },
+      handleInfo ({ left: nick }, { leaving }, ws) {
+        if (leaving.delete(nick)) return ws.push({ event: 'left', nick, at: Date.now() })
+      },
+      handleGap (_gap, { room, leaving }, ws) {
+        leaving.clear()
+        return ws.push({ event: 'here', nicks: listNicks(room) })
+      }
     }
   })
 }

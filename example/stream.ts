@@ -1,5 +1,6 @@
-import { setTimeout as later } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Type, type FastifyPluginAsyncTypebox } from '@fastify/type-provider-typebox'
+import type { WebsocketTask } from 'fastify-websock'
 
 const Ask = Type.Object({ event: Type.Literal('ask'), prompt: Type.String({ maxLength: 1000 }) })
 const Cancel = Type.Object({ event: Type.Literal('cancel') })
@@ -7,19 +8,21 @@ const Token = Type.Object({ event: Type.Literal('token'), text: Type.String() })
 const Done = Type.Object({ event: Type.Literal('done'), cancelled: Type.Boolean() })
 
 export interface StreamOptions {
-  /** Generates the tokens of an answer, like a language model. */
+  /** Generates the tokens of a response, like an LLM. */
   answer?: (prompt: string, signal: AbortSignal) => AsyncIterable<string>
 }
 
 interface State {
-  task?: { cancel: () => void }
+  task?: WebsocketTask
 }
 
-/** Streams an answer token by token, at the pace of the client. A message cancels it. */
-export const stream: FastifyPluginAsyncTypebox<StreamOptions> = async (app, { answer = spell }) => {
+/** Streams a response token by token, as fast as the client reads. The client can cancel it. */
+export const stream: FastifyPluginAsyncTypebox<StreamOptions> = async (app, options) => {
+  const { answer = echoWords } = options
+
   app.get('/ws/stream', {
     schema: {
-      summary: 'Answers a prompt token by token',
+      summary: 'Streams a response token by token',
       tags: ['demo'],
       websocket: { receive: Type.Union([Ask, Cancel]), send: Type.Union([Token, Done]) }
     },
@@ -27,30 +30,37 @@ export const stream: FastifyPluginAsyncTypebox<StreamOptions> = async (app, { an
       init: (_args, ws) => ws.ok<State>({}),
       on: {
         event: {
-          ask ({ prompt }, { task }, ws) {
-            task?.cancel()
-            return ws.ok({
-              task: ws.run(async (signal) => {
-                for await (const text of answer(prompt, signal)) {
-                  // Waits while the client reads slowly. False when the connection ends.
-                  if (signal.aborted || !await ws.drained()) break
-                  ws.send({ event: 'token', text })
-                }
-                ws.send({ event: 'done', cancelled: signal.aborted })
-              })
+          ask ({ prompt }, state, ws) {
+            state.task?.cancel()
+            const task = ws.run(async (signal) => {
+              // Sent at the abort, so that it precedes the next response however the model stops.
+              const sendCancelled = () => ws.send({ event: 'done', cancelled: true })
+              signal.addEventListener('abort', sendCancelled)
+
+              for await (const text of answer(prompt, signal)) {
+                const isOpen = await ws.drained()
+                if (!isOpen || signal.aborted) return
+                ws.send({ event: 'token', text })
+              }
+
+              signal.removeEventListener('abort', sendCancelled)
+              if (!signal.aborted) ws.send({ event: 'done', cancelled: false })
             })
+            return ws.ok({ task })
           },
-          cancel (_message, { task }) { task?.cancel() }
+          cancel (_message, { task }) {
+            task?.cancel()
+          }
         }
       }
     }
   })
 }
 
-/** Replaces a model: yields the words of the prompt, one each 100 ms. */
-async function * spell (prompt: string, signal: AbortSignal): AsyncIterable<string> {
+/** Imitates an LLM: yields the words of the prompt, one every 100 ms. */
+async function * echoWords (prompt: string, signal: AbortSignal): AsyncIterable<string> {
   for (const word of prompt.split(/\s+/)) {
-    await later(100, undefined, { signal }).catch(() => {})
+    await sleep(100, undefined, { signal })
     yield word
   }
 }

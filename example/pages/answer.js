@@ -1,67 +1,74 @@
 import { open, showState } from './page.js'
 
-const [askForm, article, textElement, confirmForm] =
-  ['ask', 'answer', 'text', 'confirm'].map((id) => document.getElementById(id))
-const WORDS = {
-  open: 'writing …', waiting: 'no connection: the rest comes later', closed: 'whole'
-}
+const askForm = document.querySelector('#ask')
+const confirmForm = document.querySelector('#confirm')
+
+const LABELS = { open: 'writing …', waiting: 'offline: the rest follows after reconnecting' }
+const END_LABELS = { complete: 'complete', failed: 'failed: please ask again' }
+/** The server keeps the text for an hour, so an older answer is not resumed. */
+const MAX_AGE_MS = 3_600_000
+
 let client
 let frame
 
 askForm.addEventListener('submit', (event) => {
   event.preventDefault()
-  // Whoever knows the id can read the answer.
+  // Anyone who knows the id can read the answer. `crypto.randomUUID` would need HTTPS.
   const id = crypto.getRandomValues(new Uint32Array(4)).join('-')
-  read({ id, prompt: askForm.prompt.value.trim(), text: '' })
+  show({ id, prompt: askForm.prompt.value.trim(), text: '', askedAt: Date.now() })
   askForm.reset()
 })
 
 confirmForm.addEventListener('submit', (event) => {
   event.preventDefault()
-  // It is hidden when the server says that it is decided: another page may have been faster.
+  // The form stays until `decided` arrives: this message may be lost, or another page may be first.
   const allow = event.submitter.value === 'yes'
   client.send({ event: 'decide', question: confirmForm.dataset.question, allow })
 })
 
-// After a reload, and when the browser was closed.
-const last = localStorage.getItem('answer')
-if (last !== null) read(JSON.parse(last))
+const stored = JSON.parse(localStorage.getItem('answer'))
+if (stored !== null && (stored.end !== undefined || Date.now() - stored.askedAt < MAX_AGE_MS)) {
+  show(stored)
+}
 
-/** Shows an answer, and reads it until it is whole. */
-function read (answer) {
-  const { id, prompt, isWhole } = answer
+/** Shows an answer, and streams the rest of it unless it has ended. */
+function show (answer) {
   client?.close()
-  article.hidden = false
-  confirmForm.hidden = true
-  document.querySelector('#question').textContent = prompt
-  show(answer)
   localStorage.setItem('answer', JSON.stringify(answer))
-  if (isWhole) return showState('closed', WORDS.closed)
+  document.querySelector('#answer').hidden = false
+  document.querySelector('#question').textContent = answer.prompt
+  confirmForm.hidden = true
+  showText(answer.text)
 
-  // The server asks the model only once, and a question that was lost is not lost.
-  const onOpen = () => client.send({ event: 'ask', prompt })
-  client = open((position) => `/ws/answers/${id}?since=${position}`, { onOpen }, WORDS)
-  client.on('text', ({ from, text }) => {
-    // Several processes without Redis keep no text: dots stand for what was missed.
-    answer.text = answer.text.slice(0, from).padEnd(from, '·') + text
-    show(answer)
+  if (answer.end === undefined) stream(answer)
+  else showState('closed', END_LABELS[answer.end])
+}
+
+function stream (answer) {
+  let text = ''
+  client = open((position) => `/ws/answers/${answer.id}?since=${position}`, {
+    // The server starts the model once, however often it gets the prompt.
+    onOpen: () => client.send({ event: 'ask', prompt: answer.prompt })
+  }, LABELS)
+
+  client.on('text', (chunk) => {
+    // An engine without history cannot replay missed text, so dots take its place.
+    text = text.slice(0, chunk.from).padEnd(chunk.from, '·') + chunk.text
+    showText(text)
   })
-  client.on('question', ({ question, text }) => {
-    document.querySelector('#asked').textContent = text
-    confirmForm.dataset.question = question
+  client.on('question', (message) => {
+    document.querySelector('#asked').textContent = message.text
+    confirmForm.dataset.question = message.question
     confirmForm.hidden = false
   })
   client.on('decided', ({ question }) => {
     if (question === confirmForm.dataset.question) confirmForm.hidden = true
   })
-  client.on('end', ({ failed }) => {
-    client.close(1000, failed ? 'the model has failed: ask again' : '')
-    if (!failed) localStorage.setItem('answer', JSON.stringify({ ...answer, isWhole: true }))
-  })
+  client.on('end', ({ failed }) => show({ ...answer, text, end: failed ? 'failed' : 'complete' }))
 }
 
-/** Shows the text in the next frame: after a reload, thousands of words come at once. */
-function show (answer) {
+/** Renders once per frame, because a replay delivers thousands of chunks in a burst. */
+function showText (text) {
   cancelAnimationFrame(frame)
-  frame = requestAnimationFrame(() => { textElement.textContent = answer.text })
+  frame = requestAnimationFrame(() => { document.querySelector('#text').textContent = text })
 }

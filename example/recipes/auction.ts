@@ -1,47 +1,94 @@
-import { Type, type FastifyPluginAsyncTypebox } from '@fastify/type-provider-typebox'
+import { Type, type FastifyPluginAsyncTypebox, type Static } from '@fastify/type-provider-typebox'
 import type { Pool } from 'pg'
-import { createRooms } from './rooms.ts'
+import { RoomStore } from './room-store.ts'
 
-interface Lot { event: 'price' | 'sold', price: number, by: string, due?: number | undefined }
-interface Bid { amount: number, by: string }
+const TIMER_CHECK_MS = 250
 
-/** Each lot is sold to the highest bid `openMs` after its first visitor, on any node. */
-export const auction: FastifyPluginAsyncTypebox<{ db: Pool, openMs?: number }> = async (
-  app, { db, openMs = 60_000 }
-) => {
-  const lots = createRooms<Lot, Bid>(app, db, {
-    create: () => ({ event: 'price', price: 0, by: '', due: Date.now() + openMs }),
-    change (lot, bid) {
-      if (bid === 'due') return { ...lot, event: 'sold', due: undefined }
-      if (lot.event === 'price' && bid.amount > lot.price) {
-        return { ...lot, price: bid.amount, by: bid.by }
-      }
-    }
+const Name = Type.String({ pattern: '^[\\w-]{1,32}$' })
+const Amount = Type.Integer({ minimum: 1, maximum: 1_000_000_000 })
+const Lot = Type.Object({
+  event: Type.Literal('lot'),
+  version: Type.Integer(),
+  price: Type.Integer(),
+  bidder: Type.Union([Name, Type.Null()]),
+  /** When the lot will be sold. Null after that. */
+  dueAt: Type.Union([Type.Integer(), Type.Null()])
+})
+type LotState = Omit<Static<typeof Lot>, 'version'>
+
+interface AuctionOptions {
+  db: Pool
+  /** How long a lot is open after its first visitor. Default: one minute. */
+  openMs?: number
+}
+
+/** Sells each lot to its highest bidder. Bidders can be connected to any node. */
+export const auction: FastifyPluginAsyncTypebox<AuctionOptions> = async (app, options) => {
+  const { db, openMs = 60_000 } = options
+  const lots = new RoomStore<LotState>(db, {
+    create: () => ({ event: 'lot', price: 0, bidder: null, dueAt: Date.now() + openMs }),
+    onTimer: (lot) => ({ ...lot, dueAt: null }),
+    onSaved: (id, lot) => app.websock.broadcast(`lot ${id}`, lot)
   })
 
-  app.get('/ws/lots/:id', {
+  let isChecking = false
+  const timer = setInterval(() => {
+    if (isChecking) {
+      return
+    }
+    isChecking = true
+    lots.fireTimers()
+      .catch((error: unknown) => app.log.error(error))
+      .finally(() => { isChecking = false })
+  }, TIMER_CHECK_MS).unref()
+  app.addHook('preClose', async () => clearInterval(timer))
+
+  app.get('/ws/auction', {
     schema: {
-      params: Type.Object({ id: Type.String({ maxLength: 64 }) }),
-      querystring: Type.Object({ nick: Type.String({ minLength: 1, maxLength: 32 }) }),
+      querystring: Type.Object({ nick: Name }),
       websocket: {
-        receive: Type.Object({ event: Type.Literal('bid'), amount: Type.Integer({ minimum: 1 }) }),
-        send: Type.Object({
-          event: Type.Union([Type.Literal('price'), Type.Literal('sold')]),
-          price: Type.Integer(),
-          by: Type.String(),
-          version: Type.Integer()
-        })
+        receive: Type.Union([
+          Type.Object({ event: Type.Literal('watch'), id: Name }),
+          Type.Object({ event: Type.Literal('read'), id: Name }),
+          Type.Object({ event: Type.Literal('bid'), id: Name, amount: Amount })
+        ]),
+        send: Lot,
+        joins: { watch: Lot },
+        replies: { read: Lot, bid: Lot }
       }
     },
     websocketHandler: {
-      async init ({ params, query }, ws) {
-        const id = `lot ${params.id}`
-        ws.subscribe(id)
-        await ws.subscriptionReady(id)
-        return ws.push(await lots(id), { id, nick: query.nick })
+      init: ({ query }, ws) => ws.ok({ nick: query.nick }),
+      on: {
+        event: {
+          async watch ({ id }, _state, ws) {
+            // Subscribe before reading, so that no change falls between the two.
+            ws.subscribe(`lot ${id}`)
+            await ws.subscriptionReady(`lot ${id}`)
+            return ws.reply(await lots.read(id))
+          },
+          read: async ({ id }, _state, ws) => ws.reply(await lots.read(id)),
+          async bid ({ id, amount }, { nick }, ws) {
+            return ws.reply(await lots.update(id, (lot) => placeBid(lot, nick, amount)))
+          }
+        }
       },
-      handleIn: async ({ amount }, { id, nick: by }, ws) => ws.push(await lots(id, { amount, by })),
-      handleGap: async (_gap, { id }, ws) => ws.push(await lots(id))
+      // Broadcasts may have been lost in a broker outage. The client reconnects and joins again.
+      handleGap: (_gap, _state, ws) => ws.stop('restart')
     }
   })
+}
+
+function placeBid (lot: LotState, bidder: string, amount: number): LotState {
+  const isRetry = lot.bidder === bidder && lot.price === amount
+  if (isRetry) {
+    return lot
+  }
+  if (lot.dueAt === null) {
+    throw Object.assign(new Error('The lot is sold'), { statusCode: 409, code: 'SOLD' })
+  }
+  if (amount <= lot.price) {
+    throw Object.assign(new Error(`Bid more than ${lot.price}`), { statusCode: 409, code: 'LOW' })
+  }
+  return { ...lot, price: amount, bidder }
 }

@@ -6,16 +6,16 @@ declare module '@fastify/jwt' {
   interface FastifyJWT { user: { sub: string, exp: number } }
 }
 
-interface Options {
+interface AuthOptions {
   secret: string
-  isUser: (name: string, password: string) => Promise<boolean>
+  checkPassword: (name: string, password: string) => Promise<boolean>
 }
 
-/** `POST /login` sets a cookie, with which `/ws/me` is open until the session expires. */
-export const auth: FastifyPluginAsyncTypebox<Options> = async (app, { secret, isUser }) => {
+/** `POST /login` sets a session cookie. `/ws/me` stays open until that session expires. */
+export const auth: FastifyPluginAsyncTypebox<AuthOptions> = async (app, options) => {
   await app.register(cookie)
   await app.register(jwt, {
-    secret,
+    secret: options.secret,
     cookie: { cookieName: 'token', signed: false },
     verify: { requiredClaims: ['sub', 'exp'] }
   })
@@ -23,29 +23,42 @@ export const auth: FastifyPluginAsyncTypebox<Options> = async (app, { secret, is
   app.post('/login', {
     schema: { body: Type.Object({ name: Type.String(), password: Type.String() }) }
   }, async ({ body: { name, password } }, reply) => {
-    if (!await isUser(name, password)) return reply.code(401).send()
+    if (!await options.checkPassword(name, password)) {
+      return reply.code(401).send()
+    }
     const token = app.jwt.sign({ sub: name }, { expiresIn: '1h' })
-    const options = { path: '/', httpOnly: true, sameSite: 'lax', secure: 'auto' } as const
-    return reply.setCookie('token', token, options).code(204).send()
+    reply.setCookie('token', token, { path: '/', httpOnly: true, sameSite: 'lax', secure: 'auto' })
+    return reply.code(204).send()
   })
 
   app.get('/ws/me', {
-    // A browser cannot tell a 401 from a dead network, so `init` answers a client without a token.
-    onRequest: async (request) => { await request.jwtVerify().catch(() => {}) },
     schema: {
+      querystring: Type.Object({ user: Type.String() }),
       websocket: {
         receive: Type.Object({ event: Type.Literal('whoami') }),
-        send: Type.Object({ event: Type.Literal('you'), user: Type.String() })
+        replies: { whoami: Type.String() }
       }
     },
     websocketHandler: {
-      init ({ request }, ws) {
-        const user = request.user as FastifyJWT['user'] | null
-        if (user === null) return ws.stop('normal', [4401, 'log in'])
-        ws.closeAt(user.exp * 1000, 4403, 'the session has expired')
-        return ws.ok({ user: user.sub })
+      async init ({ request, query }, ws) {
+        let claims: FastifyJWT['user']
+        try {
+          claims = await request.jwtVerify()
+        } catch {
+          return ws.stop('normal', [4401, 'unauthorized'])
+        }
+        // Somebody else may have logged in, in another tab, while this page was offline.
+        if (claims.sub !== query.user) {
+          return ws.stop('normal', [4401, 'another user is logged in'])
+        }
+        ws.closeAt(claims.exp * 1000, 4403, 'the session has expired')
+        return ws.ok({ user: claims.sub })
       },
-      handleIn: (_message, { user }, ws) => ws.push({ event: 'you', user })
+      on: {
+        event: {
+          whoami: (_message, { user }, ws) => ws.reply(user)
+        }
+      }
     }
   })
 }

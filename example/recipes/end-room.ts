@@ -1,43 +1,55 @@
 import { Type, type FastifyPluginAsyncTypebox } from '@fastify/type-provider-typebox'
 import { topic, typed } from 'fastify-websock'
 
-const room = (id: string) =>
-  topic<{ Message: { event: 'ended' }, Info: 'ended' }>(`room ${id}`)
+interface EndRoomOptions {
+  /** The rooms that have ended. A `Set` is enough for one process; several need a database. */
+  endedRooms: {
+    has: (room: string) => boolean | Promise<boolean>
+    add: (room: string) => unknown
+  }
+}
 
-const ENDED = [4000, 'the room has ended'] as const
+const Room = Type.String({ pattern: '^[\\w-]{1,64}$' })
 
-/** `DELETE /rooms/:room` tells everybody in the room that it has ended, and closes, on any node. */
-export const endRoom: FastifyPluginAsyncTypebox = async (app) => {
-  app.get('/ws/rooms/:room', {
+const roomTopic = (room: string) => topic<{ Info: { endedRoom: string } }>(`room ${room}`)
+
+/** `DELETE /rooms/:room` removes everybody from a room, on any node. Connections stay open. */
+export const endRoom: FastifyPluginAsyncTypebox<EndRoomOptions> = async (app, { endedRooms }) => {
+  app.get('/ws/meetings', {
     schema: {
-      params: Type.Object({ room: Type.String() }),
       websocket: {
-        receive: Type.Object({ event: Type.Literal('work') }),
-        send: Type.Object({ event: Type.Union([Type.Literal('done'), Type.Literal('ended')]) }),
-        info: typed<'ended'>()
+        receive: Type.Object({ event: Type.Literal('open'), room: Room }),
+        send: Type.Object({ event: Type.Literal('said'), text: Type.String() }),
+        info: typed<{ endedRoom: string }>(),
+        joins: { open: Type.Null() }
       }
     },
     websocketHandler: {
-      init ({ params }, ws) {
-        ws.subscribe(room(params.room))
-        ws.track(room(params.room), ws.id)
-        return ws.ok({})
+      on: {
+        event: {
+          async open ({ room }, _state, ws) {
+            ws.subscribe(roomTopic(room))
+            await ws.subscriptionReady(roomTopic(room))
+            if (await endedRooms.has(room)) {
+              throw Object.assign(new Error('The room has ended'), { statusCode: 410 })
+            }
+            return ws.reply()
+          }
+        }
       },
-      handleIn: (_message, _state, ws) => ws.push({ event: 'done' }),
-      handleInfo: (_ended, _state, ws) => ws.stop('normal', ENDED)
+      handleInfo ({ endedRoom }, _state, ws) {
+        ws.unsubscribe(roomTopic(endedRoom))
+      },
+      // A room may have ended during a broker outage. The client reconnects and joins again.
+      handleGap: (_gap, _state, ws) => ws.stop('restart')
     }
   })
 
   app.delete('/rooms/:room', {
-    schema: { params: Type.Object({ room: Type.String() }) }
-  }, async ({ params }) => {
-    const topic = room(params.room)
-    app.websock.broadcast(topic, { event: 'ended' })
-    // Past the mailboxes: what waits there is dropped.
-    for (const { address } of app.websock.presence(topic)) {
-      app.websock.ref(address).close(...ENDED)
-    }
-    // For those of other nodes whose presence has not arrived here yet.
-    app.websock.publish(topic, 'ended')
+    schema: { params: Type.Object({ room: Room }) }
+  }, async ({ params: { room } }, reply) => {
+    await endedRooms.add(room)
+    app.websock.publish(roomTopic(room), { endedRoom: room })
+    return reply.code(204).send()
   })
 }

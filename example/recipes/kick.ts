@@ -1,17 +1,52 @@
 import { Type, type FastifyPluginAsyncTypebox } from '@fastify/type-provider-typebox'
+import { topic, typed } from 'fastify-websock'
 
-/** Each client is told its id. `POST /kick/:id` ends the connection with that id, on any node. */
-export const kick: FastifyPluginAsyncTypebox = async (app) => {
-  app.get('/ws/id', {
-    schema: {
-      websocket: { send: Type.Object({ event: Type.Literal('id'), id: Type.String() }) }
-    },
+interface KickOptions {
+  /** The banned users. A `Set` is enough for one process; several need a shared database. */
+  bans: {
+    has: (user: string) => boolean | Promise<boolean>
+    add: (user: string) => unknown
+  }
+}
+
+const User = Type.Object({ user: Type.String({ minLength: 1, maxLength: 64 }) })
+const BANNED = [4001, 'banned'] as const
+
+const connectionsOf = (user: string) => topic<{ Info: 'banned' }>(`user ${user}`)
+
+/** `PUT /bans/:user` closes every connection of that user, on any node, and rejects new ones. */
+export const kick: FastifyPluginAsyncTypebox<KickOptions> = async (app, { bans }) => {
+  app.get('/ws/app', {
+    schema: { querystring: User, websocket: { info: typed<'banned'>() } },
     websocketHandler: {
-      init: (_args, ws) => ws.push({ event: 'id', id: ws.id }, {})
+      async init ({ query: { user } }, ws) {
+        // Subscribe before the check, so that a ban between the two is not missed.
+        ws.subscribe(connectionsOf(user))
+        await ws.subscriptionReady(connectionsOf(user))
+        if (await bans.has(user)) {
+          return ws.stop('normal', BANNED)
+        }
+        ws.track(connectionsOf(user), user)
+        return ws.ok({ user })
+      },
+      handleInfo: (_banned, _state, ws) => ws.stop('normal', BANNED),
+      // A ban may have been published while this node could not reach the broker.
+      async handleGap (_gap, { user }, ws) {
+        if (await bans.has(user)) {
+          return ws.stop('normal', BANNED)
+        }
+      }
     }
   })
 
-  app.post('/kick/:id', {
-    schema: { params: Type.Object({ id: Type.String() }) }
-  }, async ({ params }) => ({ kicked: app.websock.ref(params.id).close(4001, 'kicked') }))
+  app.put('/bans/:user', { schema: { params: User } }, async ({ params: { user } }, reply) => {
+    await bans.add(user)
+    // Closes immediately, without handling the messages that the client has already sent.
+    for (const { address } of app.websock.presence(connectionsOf(user))) {
+      app.websock.ref(address).close(...BANNED)
+    }
+    // Reaches the connections whose presence entry has not arrived on this node yet.
+    app.websock.publish(connectionsOf(user), 'banned')
+    return reply.code(204).send()
+  })
 }

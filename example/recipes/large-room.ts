@@ -1,47 +1,72 @@
 import { randomUUID } from 'node:crypto'
 import { Type, type FastifyPluginAsyncTypebox, type Static } from '@fastify/type-provider-typebox'
-import { topic } from 'fastify-websock'
+import { topic, type PresenceDiff } from 'fastify-websock'
 
-const Here = Type.Object({
-  event: Type.Literal('here'),
+const MAX_NICKS = 50
+
+const Name = Type.String({ pattern: '^[\\w-]{1,32}$' })
+const Summary = Type.Object({
+  event: Type.Literal('summary'),
   count: Type.Integer(),
-  nicks: Type.Array(Type.String())
+  nicks: Type.Array(Name)
 })
 
-/** At most one message a second tells a room who is in it, however many come and go. */
+/** Sends each room at most one presence summary per second, however many users come and go. */
 export const largeRoom: FastifyPluginAsyncTypebox = async (app) => {
-  const process = randomUUID()
-  /** What this process tells its own connections: each process has counts of its own. */
-  const countsOf = (topicOfRoom: string) =>
-    topic<{ Message: Static<typeof Here> }>(`counts ${process} ${topicOfRoom}`)
+  // The name is unique to this process, so each client gets one summary and not one per process.
+  const processId = randomUUID()
+  const summariesOf = (roomTopic: string) =>
+    topic<{ Message: Static<typeof Summary> }>(`summary ${processId} ${roomTopic}`)
 
-  const changed = new Set<string>()
-  const listener = { handlePresence: ({ topic }: { topic: string }) => { changed.add(topic) } }
-
-  const timer = setInterval(() => {
-    for (const room of changed) {
-      // A set: a person may have several connections.
-      const nicks = [...new Set(app.websock.presence(room).map(({ key }) => key))]
-      const here = { event: 'here', count: nicks.length, nicks: nicks.slice(0, 50) } as const
-      app.websock.broadcast(countsOf(room), here)
-      if (nicks.length === 0) app.websock.unsubscribe(room, listener)
+  const changedTopics = new Set<string>()
+  const listener = {
+    handlePresence (diff: PresenceDiff) {
+      changedTopics.add(diff.topic)
     }
-    changed.clear()
-  }, 1000)
+  }
+
+  function sendSummaries (): void {
+    for (const roomTopic of changedTopics) {
+      // A user with several connections counts once.
+      const nicks = new Set(app.websock.presence(roomTopic).map(({ key }) => key))
+      app.websock.broadcast(summariesOf(roomTopic), {
+        event: 'summary',
+        count: nicks.size,
+        nicks: [...nicks].slice(0, MAX_NICKS)
+      })
+      if (nicks.size === 0) {
+        app.websock.unsubscribe(roomTopic, listener)
+      }
+    }
+    changedTopics.clear()
+  }
+
+  const timer = setInterval(sendSummaries, 1000).unref()
   app.addHook('onClose', async () => clearInterval(timer))
 
-  app.get('/ws/large-rooms/:room', {
+  app.get('/ws/large-rooms', {
     schema: {
-      params: Type.Object({ room: Type.String({ maxLength: 64 }) }),
-      querystring: Type.Object({ nick: Type.String({ maxLength: 32 }) }),
-      websocket: { send: Here }
+      querystring: Type.Object({ nick: Name }),
+      websocket: {
+        receive: Type.Object({ event: Type.Literal('open'), room: Name }),
+        send: Summary,
+        joins: { open: Type.Null() }
+      }
     },
     websocketHandler: {
-      init ({ params, query }, ws) {
-        const room = `large room ${params.room}`
-        app.websock.subscribe(room, listener)
-        ws.subscribe(countsOf(room))
-        ws.track(room, query.nick)
+      init: ({ query }, ws) => ws.ok({ nick: query.nick }),
+      on: {
+        event: {
+          open ({ room }, { nick }, ws) {
+            const roomTopic = `large room ${room}`
+            app.websock.subscribe(roomTopic, listener)
+            ws.subscribe(summariesOf(roomTopic))
+            ws.track(roomTopic, nick)
+            // A second join on the same connection changes no presence, but needs a summary too.
+            changedTopics.add(roomTopic)
+            return ws.reply()
+          }
+        }
       }
     }
   })

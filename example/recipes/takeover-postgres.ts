@@ -1,56 +1,72 @@
 import { Type, type FastifyPluginAsyncTypebox } from '@fastify/type-provider-typebox'
 import type { Pool } from 'pg'
+import { PlayerStore } from './player-store.ts'
 
-// CREATE TABLE players (name text PRIMARY KEY, newest text, before text, writer text, state jsonb)
+const REMEMBERED_PAYMENTS = 100
 
-interface State { steps: number, coins: number }
+const Name = Type.String({ pattern: '^[\\w-]{1,32}$' })
+const Score = Type.Object({ steps: Type.Integer(), coins: Type.Integer() })
 
-/** A player goes on with the newest connection, on any node, where the last one stopped. */
-export const game: FastifyPluginAsyncTypebox<{ db: Pool }> = async (app, { db }) => {
-  const save = async (name: string, id: string, state: State): Promise<boolean> => {
-    const { rowCount } = await db.query(
-      'UPDATE players SET state = $3 WHERE name = $1 AND writer = $2', [name, id, state])
-    return rowCount === 1
-  }
+/** Each player has one connection, on any node, which continues where the previous one stopped. */
+export const takeoverPostgres: FastifyPluginAsyncTypebox<{ db: Pool }> = async (app, { db }) => {
+  const players = new PlayerStore(db)
+
+  app.post('/sessions', {
+    schema: { body: Type.Object({ name: Name }) }
+  }, async ({ body }) => ({ session: await players.startSession(body.name) }))
 
   app.get('/ws/game', {
     schema: {
-      querystring: Type.Object({ name: Type.String({ minLength: 1, maxLength: 32 }) }),
+      querystring: Type.Object({ name: Name, session: Type.String({ format: 'uuid' }) }),
       websocket: {
-        receive: Type.Object({ event: Type.Union([Type.Literal('walk'), Type.Literal('pay')]) }),
-        send: Type.Object({ steps: Type.Integer(), coins: Type.Integer() })
+        receive: Type.Union([
+          Type.Object({ event: Type.Literal('walk') }),
+          Type.Object({ event: Type.Literal('pay') })
+        ]),
+        replies: { walk: Score, pay: Score }
       }
     },
     websocketHandler: {
-      async init ({ query: { name } }, ws) {
-        // One statement: of several connections at a time, each replaces another one.
-        const { rows: [last] } = await db.query<{ before: string | null }>(`
-          INSERT INTO players VALUES ($1, $2, NULL, NULL, '{"steps": 0, "coins": 10}')
-          ON CONFLICT (name) DO UPDATE SET before = players.newest, newest = $2
-          RETURNING before`, [name, ws.id])
-        if (last?.before) await app.websock.ref(last.before).replace()
-        // From now on the last one cannot save any more, if it still runs somewhere.
-        const { rows: [player] } = await db.query<{ state: State }>(
-          'UPDATE players SET writer = newest WHERE name = $1 RETURNING state', [name])
-        const { state } = player as { state: State }
-        return ws.push(state, { name, state })
+      async init ({ query: { name, session } }, ws) {
+        const registered = await players.register(name, session, ws.id)
+        if (registered === undefined) {
+          return ws.stop('normal', [4409, 'the session has ended'])
+        }
+        if (registered.previous !== null) {
+          await app.websock.ref(registered.previous).replace()
+        }
+        return ws.ok({ name, progress: await players.takeOver(name) })
       },
       on: {
         event: {
-          // A killed process forgets the steps since the last save.
-          walk (_message, { name, state }, ws) {
-            const next = { ...state, steps: state.steps + 1 }
-            return ws.push(next, { name, state: next })
+          // Steps are saved later, so a crash loses the latest ones.
+          walk (_message, { name, progress }, ws) {
+            const next = { ...progress, steps: progress.steps + 1 }
+            return ws.reply(next, { name, progress: next })
           },
-          // So what must not be lost is saved with its message, before the answer.
-          async pay (_message, { name, state }, ws) {
-            const next = { ...state, coins: state.coins - 1 }
-            if (!await save(name, ws.id, next)) return ws.stop()
-            return ws.push(next, { name, state: next })
+          // A payment must not be lost, so it is saved before the reply.
+          async pay ({ ref }, { name, progress }, ws) {
+            if (ref === undefined) {
+              throw Object.assign(new Error('A payment needs a ref'), { statusCode: 400 })
+            }
+            if (progress.payments.includes(ref)) {
+              return ws.reply(progress)
+            }
+            if (progress.coins === 0) {
+              throw Object.assign(new Error('No coins are left'), { statusCode: 402 })
+            }
+            const payments = [...progress.payments, ref].slice(-REMEMBERED_PAYMENTS)
+            const next = { ...progress, coins: progress.coins - 1, payments }
+            if (!await players.save(name, ws.id, next)) {
+              return ws.stop('normal', [1008, 'replaced'])
+            }
+            return ws.reply(next, { name, progress: next })
           }
         }
       },
-      terminate: async (_reason, { name, state }, ws) => { await save(name, ws.id, state) }
+      async terminate (_reason, { name, progress }, ws) {
+        await players.save(name, ws.id, progress)
+      }
     }
   })
 }

@@ -6,7 +6,7 @@ import { z } from 'zod'
 const Say = z.object({ event: z.literal('say'), text: z.string().trim().min(1) })
 const Said = z.object({ event: z.literal('said'), text: z.string() })
 
-/** An echo whose messages are described by zod. */
+/** An echo route with zod schemas. */
 export const echoWithZod: FastifyPluginAsyncZod = async (app) => {
   app.setValidatorCompiler(validatorCompiler).setSerializerCompiler(serializerCompiler)
 

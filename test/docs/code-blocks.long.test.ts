@@ -1,5 +1,5 @@
 import { readdirSync, readFileSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { basename, join, resolve } from 'node:path'
 import t from 'tap'
 import ts from 'typescript'
 import { compile } from '../helpers/typescript.ts'
@@ -22,7 +22,6 @@ const root = resolve(__dirname, '../..')
 const ELSEWHERE = new Map([
   ['docs/deployment/runtimes.md 1', 'runtimes/runtimes.long.test.ts; it needs the types of Bun'],
   ['docs/deployment/runtimes.md 2', 'not in CI, as the page says: it needs NestJS'],
-  ['docs/guides/message-history.md 1', 'docs/readme.test.ts runs it; it has no types'],
   ['docs/deployment/multiple-processes.md 2', 'engines/local-log.test.ts; not in Node 20'],
   ['docs/deployment/observability.md 3', 'telemetry/opentelemetry.test.ts runs it'],
   ['docs/deployment/observability.md 4', 'telemetry/opentelemetry.test.ts runs it']
@@ -51,8 +50,14 @@ const pages = [...readdirSync(root), ...docs.map((name) => `docs/${name}`)]
   .sort()
 const blocks = pages.flatMap(blocksOf)
 const modules = blocks.filter((block) => block.word !== 'example' && !ELSEWHERE.has(keyOf(block)))
+const examples = blocks.filter(({ word }) => word === 'example')
 
 const files = new Map([
+  // The other blocks of a page can import an example that it shows.
+  ...examples.map((block) => [
+    pathOf({ ...block, word: `[${basename(exampleOf(block))}]` }),
+    `export * from ${JSON.stringify(join(root, exampleOf(block)))}`
+  ] as const),
   ...modules.map((block) => [pathOf(block), sourceOf(block)] as const),
   ...imported.map((name) => [
     join(folder, `${name}.ts`),
@@ -90,10 +95,10 @@ void t.test('each block of TypeScript or JavaScript compiles', async (t) => {
 })
 
 void t.test('each shown example is the named file', async (t) => {
-  const examples = blocks.filter(({ word }) => word === 'example')
   t.ok(examples.length > 0, `${examples.length} examples are found`)
-  for (const { page, line, text, before } of examples) {
-    const name = /`(example\/[\w/-]+\.ts)`[^`]*$/.exec(before)?.[1] ?? 'no file is named'
+  for (const block of examples) {
+    const { page, line, text } = block
+    const name = exampleOf(block)
     const file = readFileSync(join(root, name), 'utf8')
     t.equal(text, file.trimEnd(), `${page}:${line}: ${name}`)
   }
@@ -121,6 +126,11 @@ function blocksOf (page: string): Block[] {
       before: source.slice(0, index),
       line: source.slice(0, index).split('\n').length
     }))
+}
+
+/** Returns the path of the example file that is named above a block. */
+function exampleOf ({ before }: Block): string {
+  return /`(example\/[\w/-]+\.ts)`[^`]*$/.exec(before)?.[1] ?? 'no file is named'
 }
 
 function keyOf ({ page, number }: Block): string {

@@ -1,63 +1,25 @@
 import { join } from 'node:path'
 import { setTimeout as later } from 'node:timers/promises'
-import type { FastifyPluginAsync } from 'fastify'
 import type { Page } from 'playwright-core'
 import t from 'tap'
 import { openPage, skipWithout } from '../helpers/browser.ts'
-import { connect, connectAndSend } from '../helpers/client.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { FUZZ_SEED, pick, randomFrom } from '../helpers/random.ts'
-import { buildApp, listen, type Teardown, type TestServer } from '../helpers/server.ts'
+import type { Teardown, TestServer } from '../helpers/server.ts'
+import { loadPlugin, startPlugin } from './helpers.ts'
 
-const EXAMPLE = join(__dirname, '../../example')
 type Confirm = (text: string) => Promise<boolean>
 type Model = (prompt: string, signal: AbortSignal, confirm: Confirm) => AsyncIterable<string>
-interface Options { model?: Model, folder?: string }
 
-async function start (t: Teardown, model: Model): Promise<TestServer> {
-  const { app, logs } = buildApp(t)
-  const load = (name: string): FastifyPluginAsync<Options> =>
-    (require(join(EXAMPLE, 'dist', name)) as Record<string, FastifyPluginAsync<Options>>)[name]!
-  await app.register(require('fastify-websock') as FastifyPluginAsync)
-  await app.register(load('answer'), { model })
-  await app.register(load('pages'), { folder: join(EXAMPLE, 'pages') })
-  return { logs, ...await listen(app) }
+function start (t: Teardown, model: Model): Promise<TestServer> {
+  const folder = join(__dirname, '../../example/pages')
+  return startPlugin(t, 'answer', {
+    options: { model },
+    prepare: (app) => app.register(loadPlugin('pages'), { folder })
+  })
 }
 
-const ID = '0123456789abcdef'
-
-void t.test('an answer is written without its reader, and only once', async (t) => {
-  const asked: string[] = []
-  const { url } = await start(t, async function * (prompt) {
-    asked.push(prompt)
-    yield 'one '
-    yield 'two'
-  })
-  const ann = await connectAndSend(t, url(`/ws/answers/${ID}`), { event: 'ask', prompt: 'count' })
-  const first = await ann.nextJson<{ position: string }>()
-  t.match(first, { event: 'text', from: 0, text: 'one ' })
-  ann.socket.terminate()
-  for (const [since, texts] of [[first.position, ['two']], ['', ['one ', 'two']]] as const) {
-    const again = await connect(t, url(`/ws/answers/${ID}?since=${since}`))
-    again.send({ event: 'ask', prompt: 'count' })
-    for (const text of texts) t.match(await again.nextJson(), { event: 'text', text })
-    t.match(await again.nextJson(), { event: 'end', failed: false })
-  }
-  t.strictSame(asked, ['count'])
-})
-
-void t.test('a model that fails ends the answer, and nothing else', async (t) => {
-  const { url, logs } = await start(t, async function * () {
-    yield 'one'
-    throw new Error('no money')
-  })
-  const ann = await connect(t, url(`/ws/answers/${ID}`))
-  t.match(await ann.askJson({ event: 'ask', prompt: 'count' }), { event: 'text', text: 'one' })
-  t.match(await ann.nextJson(), { event: 'end', failed: true })
-  t.match(logs, [{ err: { message: 'no money' } }])
-})
-
-void t.test('the model asks first: the page is reloaded, and another one answers', {
+void t.test('a question survives a reload, and another page can approve it', {
   skip: skipWithout('chromium')
 }, async (t) => {
   const server = await start(t, async function * (_prompt, _signal, confirm) {
@@ -79,18 +41,26 @@ void t.test('the model asks first: the page is reloaded, and another one answers
   t.strictSame(server.logs, [])
 })
 
-void t.test('a server that closes does not wait for a decision', async (t) => {
-  const { app, url, logs } = await start(t, async function * (_prompt, _signal, confirm) {
-    yield String(await confirm('Delete them?'))
+void t.test('a failed response hides its question, and stays failed after a reload', {
+  skip: skipWithout('chromium')
+}, async (t) => {
+  const server = await start(t, async function * (_prompt, _signal, confirm) {
+    yield 'Three files. '
+    confirm('Delete them?').catch(() => {})
+    throw new Error('out of credit')
   })
-  const ann = await connect(t, url(`/ws/answers/${ID}`))
-  ann.send({ event: 'ask', prompt: 'Tidy up!' })
-  t.match(await ann.nextJson(), { event: 'question', text: 'Delete them?' })
-  await app.close()
-  t.match(logs, [{ err: { name: 'AbortError' } }])
+  const { page } = await openPage(t, server.http('/answer'))
+  await page.fill('#prompt', 'Tidy up!')
+  await page.press('#prompt', 'Enter')
+  await page.waitForSelector('#state >> text=failed')
+  t.notOk(await page.isVisible('#confirm'))
+
+  await page.reload()
+  await page.waitForSelector('#state >> text=failed')
+  await page.waitForSelector('#text >> text=Three files.')
 })
 
-void t.test('the page has the whole text after reloads, cuts and restarts', {
+void t.test('the page has the whole text after reloads, disconnects and reopening', {
   skip: skipWithout('chromium')
 }, async (t) => {
   const faults = new AbortController()
@@ -129,7 +99,7 @@ void t.test('the page has the whole text after reloads, cuts and restarts', {
     const seen = written.length + random(30)
     if (random(3) > 0) await page.waitForSelector(`#text >> text=/ ${seen} /`)
     await pick(random, actions)()
-    // The client tries at once then: its waits become longer with each cut.
+    // Skips the client's backoff, which grows with each disconnect.
     await page.evaluate("dispatchEvent(new Event('online'))")
   }
   faults.abort()

@@ -1,84 +1,176 @@
-import { readFile } from 'node:fs/promises'
-import { join } from 'node:path'
 import { Pool } from 'pg'
 import t from 'tap'
-import { skipWithout } from '../helpers/browser.ts'
-import { connect, type Client } from '../helpers/client.ts'
 import { createFolder } from '../helpers/brokers.ts'
+import { skipWithout } from '../helpers/browser.ts'
 import { startPostgres } from '../helpers/postgres.ts'
+import { startProxy } from '../helpers/proxy.ts'
+import { startServerProcess } from '../helpers/server-process.ts'
 import type { Teardown } from '../helpers/server.ts'
-import { startServerProcess, type ServerProcess } from '../helpers/server-process.ts'
+import { until } from '../helpers/until.ts'
+import {
+  errorOf, joinRoom, openClient, sendJson, startPlugin, untilClosed, type AnyClient
+} from './helpers.ts'
 
-interface Lot { event: 'price' | 'sold', price: number, by: string, version: number }
-
-const OPEN_MS = 4_000
-const CLIENTS = 9
+interface Node { readonly port: number }
 
 const options = { skip: skipWithout('postgres') }
 
-/** Starts nodes with a recipe and its table, which its file declares. */
-async function startNodes (
-  t: Teardown, count: number, RECIPE: string, table: string, OPTIONS = {}
-): Promise<ServerProcess[]> {
-  const { port } = await startPostgres(t)
-  const db = new Pool({ host: '127.0.0.1', port, user: 'test', database: 'postgres', max: 1 })
-  const file = await readFile(join(__dirname, '../../example/recipes', `${table}.ts`), 'utf8')
-  await db.query(/CREATE TABLE .*/.exec(file)?.[0] ?? 'the file declares no table')
-  await db.end()
+let database: ReturnType<typeof startPostgres> | undefined
+
+/** Creates the empty table of a store, in a database that the tests of this file share. */
+async function createTable (test: Teardown, store: 'player' | 'room') {
+  const { port, url } = await (database ??= startPostgres(t))
+  const db = new Pool({ connectionString: url })
+  test.teardown(() => db.end())
+  await db.query(`DROP TABLE IF EXISTS ${store}s`)
+  await db.query(require(`../../example/dist/recipes/${store}-store.js`).CREATE_TABLE)
+  return { db, port }
+}
+
+/** Starts processes that serve a recipe, so that a test can kill one. */
+function startProcesses (t: Teardown, count: number, port: number, recipe: string, options = {}) {
   const env = {
-    DB_PORT: `${port}`, FOLDER: createFolder(t), RECIPE, OPTIONS: JSON.stringify(OPTIONS)
+    DB_PORT: `${port}`, FOLDER: createFolder(t), RECIPE: recipe, OPTIONS: JSON.stringify(options)
   }
   return Promise.all(
     Array.from({ length: count }, () => startServerProcess(t, 'recipe-node.js', [], env)))
 }
 
-void t.test('a player goes on with each new connection, on any node', options, async (t) => {
-  const [one, two] = await startNodes(t, 2, 'one-connection', 'one-connection') as
-    [ServerProcess, ServerProcess]
-  const join = ({ port }: ServerProcess) => connect(t, `ws://127.0.0.1:${port}/ws/game?name=ann`)
-  const first = await join(one)
-  t.strictSame(await first.nextJson(), { steps: 0, coins: 10 })
-  for (const event of ['pay', 'walk', 'walk']) first.send({ event })
-  while ((await first.nextJson<{ steps: number }>()).steps < 2);
-  const [second, third] = await Promise.all([join(two), join(two)])
-  t.strictSame(await first.closed, { code: 1008, reason: 'replaced' })
-  const left = await Promise.race([second, third].map((client) =>
-    client.closed.then(() => client === second ? third : second)))
-  t.strictSame(await left.nextJson(), { steps: 2, coins: 9 })
-  for (const event of ['walk', 'pay', 'walk']) left.send({ event })
-  while ((await left.nextJson<{ steps: number }>()).steps < 4);
-  two.child.kill('SIGKILL')
-  await left.closed
-  t.strictSame(await (await join(one)).nextJson(), { steps: 3, coins: 8 }, 'the last step was not saved')
+async function play (t: Teardown, { port }: Node): Promise<AnyClient> {
+  const response = await sendJson(`http://127.0.0.1:${port}/sessions`, 'POST', { name: 'ann' })
+  const { session } = await response.json() as { session: string }
+  return openClient(t, `ws://127.0.0.1:${port}/ws/game?name=ann&session=${session}`)
+}
+
+const act = (client: AnyClient, event: 'walk' | 'pay', fields: object = {}) =>
+  client.request({ event, ...fields }, { retry: true })
+
+async function startGame (t: Teardown) {
+  const { db } = await createTable(t, 'player')
+  return { db, ...await startPlugin(t, 'recipes/takeover-postgres', { options: { db } }) }
+}
+
+void t.test('takeover: continues on another node, also after a crash', options, async (t) => {
+  const { port } = await createTable(t, 'player')
+  const [one, two] = await startProcesses(t, 2, port, 'takeover-postgres')
+  const laptop = await play(t, one!)
+  await act(laptop, 'pay')
+  await act(laptop, 'walk')
+
+  const phone = await play(t, two!)
+  t.strictSame(await act(phone, 'pay'), { steps: 1, coins: 8 })
+  t.strictSame(await untilClosed(laptop), { code: 1008, reason: 'replaced' })
+
+  await act(phone, 'walk')
+  two!.child.kill('SIGKILL')
+  const tablet = await play(t, one!)
+  t.strictSame(await act(tablet, 'pay'), { steps: 1, coins: 7 }, 'only the unsaved step is lost')
 })
 
-void t.test('an auction on three nodes has one winner when one is killed', options, async (t) => {
-  const nodes = await startNodes(t, 3, 'auction', 'rooms', { openMs: OPEN_MS })
+void t.test('takeover: a laptop that wakes up does not replace the phone', options, async (t) => {
+  const server = await startGame(t)
+  const proxy = await startProxy(t, server.port)
+  const laptop = await play(t, proxy)
+  await act(laptop, 'walk')
+  proxy.blackHole()
+  const phone = await play(t, server)
+  await act(phone, 'walk')
 
-  // All are there before one of their nodes is killed.
-  const clients = await Promise.all(Array.from({ length: CLIENTS }, (_, n) =>
-    connect(t, `ws://127.0.0.1:${nodes[n % nodes.length]?.port}/ws/lots/vase?nick=n${n}`)))
-  const first = await Promise.all(clients.map((client) => client.nextJson<Lot>()))
+  proxy.cut()
+  t.strictSame(await untilClosed(laptop), { code: 4409, reason: 'the session has ended' })
+  t.strictSame(await act(phone, 'walk'), { steps: 3, coins: 10 })
+})
 
-  /** Bids until the lot is sold or the node is gone. Resolves with the last message. */
-  const bid = async (client: Client, n: number): Promise<Lot | undefined> => {
-    let newest = first[n] as Lot
-    while (newest.event === 'price') {
-      client.send({ event: 'bid', amount: newest.price + 1 + n })
-      const next = await Promise.race([client.nextJson<Lot>(), client.closed])
-      if (!('event' in next)) return undefined
-      if (next.version > newest.version) newest = next
+void t.test('takeover: charges a retried payment once', options, async (t) => {
+  const server = await startGame(t)
+  await act(await play(t, server), 'pay', { ref: 'a' })
+  t.strictSame(await act(await play(t, server), 'pay', { ref: 'a' }), { steps: 0, coins: 9 })
+})
+
+void t.test('takeover: rejects a payment without coins', options, async (t) => {
+  const ann = await play(t, await startGame(t))
+  for (let coins = 10; coins > 0; coins--) await act(ann, 'pay')
+  t.match(await errorOf(act(ann, 'pay')), { statusCode: 402 })
+})
+
+void t.test('takeover: does not charge a payment that the database rejects', options, async (t) => {
+  const server = await startGame(t)
+  const ann = await play(t, server)
+  await act(ann, 'walk')
+  await server.db.query("ALTER TABLE players ADD CHECK (progress->>'coins' = '10')")
+  t.match(await errorOf(act(ann, 'pay')), { statusCode: 500 })
+  t.strictSame(await act(ann, 'walk'), { steps: 2, coins: 10 })
+})
+
+const openBidder = (t: Teardown, { port }: Node, nick: string) =>
+  openClient(t, `ws://127.0.0.1:${port}/ws/auction?nick=${nick}`)
+const bid = (client: AnyClient, amount: number): Promise<any> =>
+  client.request({ event: 'bid', id: 'vase', amount })
+const WATCH = { event: 'watch', id: 'vase' }
+
+async function startAuction (t: Teardown) {
+  const { db } = await createTable(t, 'room')
+  return { db, ...await startPlugin(t, 'recipes/auction', { options: { db } }) }
+}
+
+void t.test('auction: rejects low and invalid bids, and accepts a retry', options, async (t) => {
+  const server = await startAuction(t)
+  const [ann, bob] = [openBidder(t, server, 'ann'), openBidder(t, server, 'bob')]
+  const lot = await bid(ann, 10)
+  t.match(await errorOf(bid(bob, 10)), { statusCode: 409, code: 'LOW' })
+  t.match(await errorOf(bid(bob, 1e20)), { statusCode: 400 })
+  t.strictSame(await bid(ann, 10), lot)
+  t.match(await bid(bob, 11), { price: 11, bidder: 'bob', version: lot.version + 1 })
+})
+
+void t.test('auction: rejects a bid after the deadline', options, async (t) => {
+  const server = await startAuction(t)
+  const ann = openBidder(t, server, 'ann')
+  await bid(ann, 10)
+  await server.db.query('UPDATE rooms SET due = now()')
+  t.match(await errorOf(bid(ann, 11)), { statusCode: 409, code: 'SOLD' })
+  t.match(await ann.request({ event: 'read', id: 'vase' }), { price: 10, dueAt: null })
+})
+
+void t.test('auction: a watcher gets the current lot after a reconnect', options, async (t) => {
+  const server = await startAuction(t)
+  const proxy = await startProxy(t, server.port)
+  const room = await joinRoom(openBidder(t, proxy, 'ann'), WATCH)
+  proxy.disconnect()
+  await bid(openBidder(t, server, 'bob'), 10)
+  proxy.reconnect()
+  await until(() => room.joins.length === 2)
+  t.match(room.joins[1]?.result, { price: 10, bidder: 'bob' })
+})
+
+void t.test('auction: has one winner when one of three nodes is killed', options, async (t) => {
+  const { port } = await createTable(t, 'room')
+  const nodes = await startProcesses(t, 3, port, 'auction', { openMs: 4000 })
+  const watchers = await Promise.all(
+    nodes.slice(1).map((node) => joinRoom(openBidder(t, node, 'watcher'), WATCH)))
+
+  let amount = 0
+  let highest = { price: 0, bidder: '' }
+  async function bidUntilSold (client: AnyClient): Promise<void> {
+    while (true) {
+      try {
+        const { price, bidder } = await bid(client, ++amount)
+        if (price > highest.price) highest = { price, bidder }
+      } catch (error) {
+        if ((error as { code: string }).code !== 'LOW') return
+      }
     }
-    return newest
   }
-  const all = Promise.all(clients.map(bid))
-  const watcher = await connect(t, `ws://127.0.0.1:${nodes[1]?.port}/ws/lots/vase?nick=watcher`)
-  while ((await watcher.nextJson<Lot>()).price < 20);
-  nodes[0]?.child.kill('SIGKILL')
+  const bidders = Array.from({ length: 9 }, (_, n) => openBidder(t, nodes[n % 3]!, `user${n}`))
+  const bidding = Promise.all(bidders.map(bidUntilSold))
+  await until(() => highest.price >= 20)
+  nodes[0]!.child.kill('SIGKILL')
+  for (const bidder of bidders.filter((_, n) => n % 3 === 0)) bidder.close()
+  await bidding
 
-  const lots = await all
-  const sold = lots[1]
-  t.match(sold, { event: 'sold', by: /^n\d$/ })
-  t.ok(sold !== undefined && sold.price >= 20)
-  t.strictSame(lots, lots.map((_, n) => n % nodes.length === 0 ? undefined : sold))
+  const saleOf = (room: typeof watchers[0]) => room.messages.find(({ dueAt }) => dueAt === null)
+  await until(() => watchers.every(saleOf))
+  const sale = saleOf(watchers[0]!)
+  t.strictSame(saleOf(watchers[1]!), sale)
+  t.strictSame({ price: sale.price, bidder: sale.bidder }, highest)
 })

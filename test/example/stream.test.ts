@@ -1,16 +1,16 @@
+import { once } from 'node:events'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import t from 'tap'
-import { stream } from '../../example/stream.ts'
 import { connect } from '../helpers/client.ts'
-import { startServer } from '../helpers/server.ts'
+import { startPlugin } from './helpers.ts'
 
 const ask = (prompt: string): string => JSON.stringify({ event: 'ask', prompt })
 
-void t.test('an answer comes token by token, and a message cancels it', async (t) => {
+void t.test('streams tokens until the client cancels or disconnects', async (t) => {
   const ended: string[] = []
-  const server = await startServer(t, async (app) => {
-    await app.register(stream, {
-      async * answer (prompt, signal) {
+  const server = await startPlugin(t, 'stream', {
+    options: {
+      async * answer (prompt: string, signal: AbortSignal) {
         try {
           for (let n = 0; !signal.aborted; n++) {
             yield `${prompt} ${n}`
@@ -20,7 +20,7 @@ void t.test('an answer comes token by token, and a message cancels it', async (t
           ended.push(prompt)
         }
       }
-    })
+    }
   })
   const client = await connect(t, server.url('/ws/stream'))
   t.strictSame(await client.askJson(ask('one')), { event: 'token', text: 'one 0' })
@@ -33,19 +33,19 @@ void t.test('an answer comes token by token, and a message cancels it', async (t
   t.strictSame(await client.askJson(ask('two')), { event: 'token', text: 'two 0' })
   client.socket.terminate()
   while (ended.length < 2) await nextTurn()
-  t.strictSame(ended, ['one', 'two'], 'the end of the connection ends the generator')
+  t.strictSame(ended, ['one', 'two'], 'a disconnect stops the generator')
   t.strictSame(server.logs, [])
 })
 
 void t.test('a client that does not read pauses the generator, and gets all tokens', async (t) => {
   let made = 0
   const TOKENS = 400
-  const server = await startServer(t, async (app) => {
-    await app.register(stream, {
+  const server = await startPlugin(t, 'stream', {
+    options: {
       async * answer () {
         for (; made < TOKENS; made++) yield `${made}`.padEnd(50_000, '.')
       }
-    })
+    }
   })
   const client = await connect(t, server.url('/ws/stream'))
   client.socket.pause()
@@ -66,10 +66,27 @@ void t.test('a client that does not read pauses the generator, and gets all toke
   t.strictSame(await client.nextJson(), { event: 'done', cancelled: false })
 })
 
-void t.test('the default answer is the words of the prompt', async (t) => {
-  const server = await startServer(t, async (app) => { await app.register(stream) })
+void t.test('the default model echoes the words of the prompt', async (t) => {
+  const server = await startPlugin(t, 'stream')
   const client = await connect(t, server.url('/ws/stream'))
   t.strictSame(await client.askJson(ask('hello world')), { event: 'token', text: 'hello' })
   t.strictSame(await client.nextJson(), { event: 'token', text: 'world' })
   t.strictSame(await client.nextJson(), { event: 'done', cancelled: false })
+})
+
+void t.test('ends a cancelled response before the next one, if the model rejects', async (t) => {
+  const server = await startPlugin(t, 'stream', {
+    options: {
+      async * answer (prompt: string, signal: AbortSignal) {
+        yield prompt
+        await once(signal, 'abort')
+        await nextTurn()
+        signal.throwIfAborted()
+      }
+    }
+  })
+  const client = await connect(t, server.url('/ws/stream'))
+  t.strictSame(await client.askJson(ask('one')), { event: 'token', text: 'one' })
+  t.strictSame(await client.askJson(ask('two')), { event: 'done', cancelled: true })
+  t.strictSame(await client.nextJson(), { event: 'token', text: 'two' })
 })

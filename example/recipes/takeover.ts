@@ -1,0 +1,63 @@
+import { randomUUID } from 'node:crypto'
+import { Type, type FastifyPluginAsyncTypebox } from '@fastify/type-provider-typebox'
+
+interface Player {
+  /** The only session that may connect. */
+  session: string
+  /** The address of the newest connection. */
+  address?: string
+  steps: number
+}
+
+const Name = Type.String({ minLength: 1, maxLength: 32 })
+
+/** Each player has one connection, which continues with the state of the previous one. */
+export const takeover: FastifyPluginAsyncTypebox = async (app) => {
+  const players = new Map<string, Player>()
+
+  // The page calls this when the user chooses to play there, and never automatically.
+  app.post('/sessions', {
+    schema: { body: Type.Object({ name: Name }) }
+  }, async ({ body: { name } }) => {
+    const session = randomUUID()
+    const player = players.get(name) ?? { session, steps: 0 }
+    player.session = session
+    players.set(name, player)
+    return { session }
+  })
+
+  app.get('/ws/game', {
+    schema: {
+      querystring: Type.Object({ name: Name, session: Type.String() }),
+      websocket: {
+        receive: Type.Object({ event: Type.Literal('walk') }),
+        replies: { walk: Type.Object({ steps: Type.Integer() }) }
+      }
+    },
+    websocketHandler: {
+      async init ({ query: { name, session } }, ws) {
+        const player = players.get(name)
+        if (player?.session !== session) {
+          return ws.stop('normal', [4409, 'the session has ended'])
+        }
+        const previous = player.address
+        player.address = ws.id
+        if (previous !== undefined) {
+          await app.websock.ref(previous).replace()
+        }
+        return ws.ok({ player, steps: player.steps })
+      },
+      on: {
+        event: {
+          walk (_message, state, ws) {
+            const steps = state.steps + 1
+            return ws.reply({ steps }, { ...state, steps })
+          }
+        }
+      },
+      terminate (_reason, { player, steps }) {
+        player.steps = steps
+      }
+    }
+  })
+}

@@ -1,0 +1,86 @@
+import { compileFunction } from 'node:vm'
+import type { JsonSchemaToTsProvider } from '@fastify/type-provider-json-schema-to-ts'
+import { decode, encode } from '@msgpack/msgpack'
+import { transformSync } from 'esbuild'
+import t from 'tap'
+import { Type } from 'typebox'
+import { WebSocket } from 'ws'
+import { connect as connectClient } from '../../src/client/index.ts'
+import { typed } from '../../src/index.ts'
+import { connect } from '../helpers/client.ts'
+import { startServer, startUntyped, type Teardown } from '../helpers/server.ts'
+import { readPage } from './pages.ts'
+
+/** Evaluates the codec that the guide declares under this name. */
+function readCodec (name: string): any {
+  const declaration = new RegExp(`^export const ${name}\\b.* = (\\{[^]*?^\\})`, 'm')
+  const source = declaration.exec(readPage('docs/guides/codecs.md'))?.[1]
+  if (source === undefined) throw new Error(`the guide declares no codec ${name}`)
+  const { code } = transformSync(`const codec = ${source}`, { loader: 'ts' })
+  return compileFunction(`${code}; return codec`, ['decode', 'encode'])(decode, encode)
+}
+
+async function startEcho (t: Teardown, schema: object, websocketOptions = {}): Promise<string> {
+  const server = await startUntyped(t, {
+    schema: { websocket: { receive: schema, send: schema } },
+    websocketOptions,
+    websocketHandler: { handleIn: (message, _state, ws) => ws.push(message) }
+  })
+  return server.url('/')
+}
+
+void t.test("the guide's MessagePack codec omits undefined fields, as JSON does", async (t) => {
+  const codec = readCodec('msgpack')
+  const Line = Type.Object({ replyTo: Type.Optional(Type.String()), ref: Type.String() })
+  const client = connectClient<any>(await startEcho(t, Line, { codec }), { WebSocket, codec })
+  t.teardown(() => client.close())
+  t.strictSame(await client.request({ replyTo: undefined, ref: 'a' }), { ref: 'a' })
+})
+
+const JSON_LINES = {
+  'LF line endings': ['{"n":1}\n{"n":2}\n'],
+  'CRLF line endings': ['{"n":1}\r\n{"n":2}\r\n'],
+  'a byte order mark': ['\ufeff{"n":1}\n{"n":2}'],
+  'an empty line': ['{"n":1}\n\n{"n":2}\n'],
+  'a newline as a keep-alive': ['{"n":1}', '\n', '{"n":2}']
+}
+
+for (const [name, frames] of Object.entries(JSON_LINES)) {
+  void t.test(`the guide's JSON Lines codec accepts ${name}`, async (t) => {
+    const client = await connect(t, await startEcho(t, typed(), { codec: readCodec('jsonLines') }))
+    for (const frame of frames) client.send(frame)
+    t.strictSame([await client.nextJson(), await client.nextJson()], [{ n: 1 }, { n: 2 }])
+  })
+}
+
+void t.test('a partial update stays partial only if its schema has no defaults', async (t) => {
+  const relay = async (muted: { default?: boolean }) => {
+    const Settings = Type.Object({ volume: Type.Number(), muted: Type.Boolean(muted) })
+    const client = await connect(t, await startEcho(t, Type.Partial(Settings)))
+    return client.askJson({ volume: 1 })
+  }
+  t.strictSame(await relay({}), { volume: 1 })
+  t.strictSame(await relay({ default: false }), { volume: 1, muted: false })
+})
+
+void t.test('json-schema-to-ts types a defaulted property as optional, with the flag', async (t) => {
+  type Provider = JsonSchemaToTsProvider<{
+    ValidatorSchemaOptions: { keepDefaultedPropertiesOptional: true }
+  }>
+  const receive = {
+    type: 'object', properties: { limit: { type: 'integer', default: 20 } }
+  } as const
+  const server = await startServer(t, (app) => {
+    app.withTypeProvider<Provider>().get('/', {
+      schema: { websocket: { receive } },
+      websocketHandler: {
+        handleIn (message, _state, ws) {
+          // @ts-expect-error The property may be undefined.
+          const limit: number = message.limit
+          return ws.push(typeof limit)
+        }
+      }
+    })
+  })
+  t.equal(await (await connect(t, server.url('/'))).ask({}), 'undefined')
+})

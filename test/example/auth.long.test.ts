@@ -1,0 +1,29 @@
+import t from 'tap'
+import { openPage, skipWithout } from '../helpers/browser.ts'
+import { until } from '../helpers/until.ts'
+import { bundle, findCodeBlock, servePage, startPlugin } from './helpers.ts'
+
+const FORM = '<form><input name="name"><input name="password"><button>Log in</button></form>'
+
+void t.test('the login page connects, stays logged in, and returns to the form after 4403', {
+  skip: skipWithout('chromium')
+}, async (t) => {
+  const { app, http } = await startPlugin(t, 'recipes/auth', {
+    options: { secret: 'a secret of more than 32 characters', checkPassword: async () => true },
+    prepare: servePage(FORM, bundle(findCodeBlock('docs/guides/authentication.md', '[login.ts]')))
+  })
+  const addresses = () => [...app.websock.connections].map(({ ref }) => ref.address)
+  const { page } = await openPage(t, http('/'))
+
+  await page.fill('[name=name]', 'ann & co')
+  await page.click('button')
+  await until(() => addresses().length === 1)
+  const [first] = addresses()
+
+  await page.reload()
+  await until(() => addresses().length === 1 && addresses()[0] !== first)
+  t.equal(await page.isVisible('form'), false)
+
+  app.websock.ref(addresses()[0]!).close(4403, 'the session has expired')
+  await page.waitForSelector('form')
+})

@@ -1,0 +1,106 @@
+import t from 'tap'
+import { connect } from '../helpers/client.ts'
+import { startProxy } from '../helpers/proxy.ts'
+import type { Teardown } from '../helpers/server.ts'
+import { gate, until } from '../helpers/until.ts'
+import {
+  createNetwork, joinRoom, openClient, sendJson, startPlugin, untilClosed
+} from './helpers.ts'
+
+const BANNED = { code: 4001, reason: 'banned' }
+
+async function startNodes (t: Teardown, file: string, options: object) {
+  const network = createNetwork()
+  const farEngine = network.createEngine()
+  const near = await startPlugin(t, file, { options, websock: { engine: network.createEngine() } })
+  const far = await startPlugin(t, file, { options, websock: { engine: farEngine } })
+  return { network, farEngine, near, far }
+}
+
+async function startKick (t: Teardown, bans: object = new Set()) {
+  const nodes = await startNodes(t, 'recipes/kick', { bans })
+  return {
+    ...nodes,
+    ban: (user: string) => sendJson(nodes.near.http(`/bans/${user}`), 'PUT'),
+    untilPresent: (count: number) =>
+      until(() => nodes.near.app.websock.presence('user ann').length === count)
+  }
+}
+
+void t.test("a ban closes the user's connections on all nodes, and no others", async (t) => {
+  const { near, far, ban, untilPresent } = await startKick(t)
+  const phone = await connect(t, near.url('/ws/app?user=ann'))
+  const laptop = await connect(t, far.url('/ws/app?user=ann'))
+  await connect(t, far.url('/ws/app?user=bob'))
+  await untilPresent(2)
+
+  t.equal((await ban('ann')).status, 204)
+  t.strictSame([await phone.closed, await laptop.closed], [BANNED, BANNED])
+  t.equal(far.app.websock.connections.size, 1)
+})
+
+void t.test('a ban stops a client that was offline at the time', async (t) => {
+  const { far, ban, untilPresent } = await startKick(t)
+  const proxy = await startProxy(t, far.port)
+  const ann = openClient(t, `ws://127.0.0.1:${proxy.port}/ws/app?user=ann`)
+  await untilPresent(1)
+  proxy.disconnect()
+  await ban('ann')
+  proxy.reconnect()
+  t.strictSame(await untilClosed(ann), BANNED)
+})
+
+void t.test('a ban reaches a connection whose check is still running', async (t) => {
+  const checking = gate()
+  const database = gate()
+  const has = async () => {
+    checking.open()
+    await database.opened
+    return false
+  }
+  const { far, ban } = await startKick(t, { has, add () {} })
+  const ann = await connect(t, far.url('/ws/app?user=ann'))
+  await checking.opened
+  await ban('ann')
+  database.open()
+  t.strictSame(await ann.closed, BANNED)
+})
+
+void t.test('a ban takes effect when a node reconnects to its broker', async (t) => {
+  const { network, farEngine, far, ban, untilPresent } = await startKick(t)
+  const ann = await connect(t, far.url('/ws/app?user=ann'))
+  await untilPresent(1)
+  network.goDown(farEngine)
+  await ban('ann')
+  network.goUp(farEngine)
+  t.strictSame(await ann.closed, BANNED)
+})
+
+const startRooms = (t: Teardown) => startNodes(t, 'recipes/end-room', { endedRooms: new Set() })
+
+void t.test('ending a room ends its joins on all nodes, and keeps other rooms', async (t) => {
+  const { near, far } = await startRooms(t)
+  const client = openClient(t, far.url('/ws/meetings'))
+  const ended = await joinRoom(client, { event: 'open', room: 'a' })
+  const other = await joinRoom(client, { event: 'open', room: 'b' })
+
+  t.equal((await sendJson(near.http('/rooms/a'), 'DELETE')).status, 204)
+  await until(() => ended.errors.length === 1)
+  t.match(ended.errors[0], { statusCode: 403 })
+
+  for (const room of ['a', 'b']) {
+    near.app.websock.broadcast(`room ${room}`, { event: 'said', text: room })
+  }
+  await until(() => other.messages.length === 1)
+  t.strictSame([ended.messages, other.joins.length], [[], 1])
+})
+
+void t.test('a room that has ended during a broker outage rejects the rejoin', async (t) => {
+  const { network, farEngine, near, far } = await startRooms(t)
+  const room = await joinRoom(openClient(t, far.url('/ws/meetings')), { event: 'open', room: 'a' })
+  network.goDown(farEngine)
+  await sendJson(near.http('/rooms/a'), 'DELETE')
+  network.goUp(farEngine)
+  await until(() => room.errors.length === 1)
+  t.match(room.errors[0], { statusCode: 410 })
+})

@@ -1,0 +1,33 @@
+import t from 'tap'
+import { until } from '../helpers/until.ts'
+import { createNetwork, joinRoom, openClient, startPlugin } from './helpers.ts'
+
+const HALL = { event: 'open', room: 'hall' }
+
+void t.test('summarizes many joins and leaves in few messages, on two nodes', async (t) => {
+  const network = createNetwork()
+  const startNode = () =>
+    startPlugin(t, 'recipes/large-room', { websock: { engine: network.createEngine() } })
+  const nodes = [await startNode(), await startNode()]
+  const rooms = await Promise.all(Array.from({ length: 60 }, (_, index) =>
+    joinRoom(openClient(t, nodes[index % 2]!.url(`/ws/large-rooms?nick=user${index}`)), HALL)))
+
+  await until(() => rooms.every(({ messages }) => messages.at(-1)?.count === 60))
+  const { messages } = rooms[0]!
+  t.equal(messages.at(-1).nicks.length, 50)
+  t.ok(messages.length < 10, `${messages.length} messages for 60 joins`)
+
+  for (const room of rooms.slice(1)) room.leave()
+  await until(() => messages.at(-1).count === 1)
+  t.strictSame(messages.at(-1).nicks, ['user0'])
+})
+
+void t.test('sends a summary to a second join of the same connection', async (t) => {
+  const server = await startPlugin(t, 'recipes/large-room')
+  const client = openClient(t, server.url('/ws/large-rooms?nick=ann'))
+  const first = await joinRoom(client, HALL)
+  await until(() => first.messages.length === 1)
+  const second = await joinRoom(client, HALL)
+  await until(() => second.messages.length === 1)
+  t.match(second.messages, [{ count: 1, nicks: ['ann'] }])
+})
