@@ -27,7 +27,7 @@ const ELSEWHERE = new Map([
   ['docs/deployment/observability.md 4', 'telemetry/opentelemetry.test.ts runs it']
 ])
 /** The languages of blocks without code of this library. */
-const OTHER_LANGUAGES = ['', 'html', 'json', 'nginx', 'promql', 'sh', 'text', 'yaml']
+const OTHER_LANGUAGES = ['', 'html', 'json', 'nginx', 'promql', 'sh', 'sql', 'text', 'yaml']
 /** The compiler gets the blocks as files of this folder. No file is written. */
 const folder = join(__dirname, 'blocks')
 const imported = readdirSync(join(__dirname, 'modules')).map((name) => name.replace(/\.txt$/, ''))

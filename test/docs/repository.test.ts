@@ -64,12 +64,12 @@ void t.test('the workflow runs .ci/run, and the templates are valid YAML', async
 })
 
 void t.test('test/README.md names tests that exist', async (t) => {
-  const rows = tableUnder('Promises and their tests', readPage('test/README.md'))
+  const rows = tableUnder('Where a feature is tested', readPage('test/README.md'))
   t.ok(rows.length > 40)
-  for (const [promise = '', file = ''] of rows) {
+  for (const [feature = '', file = ''] of rows) {
     for (const [, name = ''] of file.matchAll(/`([^`]+)`/g)) {
-      t.ok(existsSync(join(ROOT, 'test', name)), `${promise}: ${name}`)
+      t.ok(existsSync(join(ROOT, 'test', name)), `${feature}: ${name}`)
     }
-    if (!promise.startsWith('**')) t.match(file, /`/, promise)
+    if (!feature.startsWith('**')) t.match(file, /`/, feature)
   }
 })
