@@ -90,7 +90,7 @@ class Server {
  * cannot start.
  */
 async function startServer ({
-  server, options, runtime = 'node', socketIo = false, nodes = [{}], relays = false
+  server, options, runtime = 'node', socketIo = false, joins = false, nodes = [{}], relays = false
 }) {
   if (runtime === 'bun' && !existsSync(BUN)) throw new Error('Bun is not installed')
   const children = nodes.map((node) => {
@@ -120,6 +120,7 @@ async function startServer ({
       port: ports.at(-1),
       orderPort: ports[0],
       socketIo,
+      joins,
       path: socketIo ? '/socket.io/?EIO=4&transport=websocket' : '/ws'
     })
   } catch (error) {

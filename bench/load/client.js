@@ -7,6 +7,7 @@ const KEY = 'dGhlIHNhbXBsZSBub25jZQ=='
 /** The reason when the server has sent its FIN. */
 const ENDED = 'the server closed the connection'
 const CONNECTIONS_PER_ADDRESS = 10_000
+const JOIN = maskedFrame('text', Buffer.from('{"event":"open","ref":"1"}'))
 
 // One for all sockets: what was read is looked at before the next read.
 const readBuffer = Buffer.allocUnsafeSlow(64 * 1024)
@@ -75,7 +76,7 @@ function upgradeRequest (path) {
  * for. `credentials`: what socket.io's client sends with its greeting. `early`: the bytes that came
  * behind the 101 until then.
  */
-function openClient ({ port, path, socketIo = false, credentials }, number) {
+function openClient ({ port, path, socketIo = false, joins = false, credentials }, number) {
   return new Promise((resolve, reject) => {
     const client = new Client(port, number)
     let text = ''
@@ -92,6 +93,11 @@ function openClient ({ port, path, socketIo = false, credentials }, number) {
         client.write(maskedFrame('text', Buffer.from(`40${JSON.stringify(credentials) ?? ''}`)))
       }
       if (socketIo && text.indexOf('40{', end) < 0) return
+      if (joins && !greeted) {
+        greeted = true
+        client.write(JOIN)
+      }
+      if (joins && !text.endsWith('"result":null}')) return
       client.early = text.slice(end + 4)
       resolve(client)
     }

@@ -5,8 +5,9 @@ const { measureComeBack } = require('./come-back')
 const { closeClients, openClients } = require('./clients')
 const { measureEcho } = require('./echo')
 const { measureFanOut } = require('./fan-out')
-const { buildBurst, buildClose, buildOrder } = require('./messages')
+const { buildBurst, buildClose, buildJsonOrder, buildOrder } = require('./messages')
 const { measureQuiet } = require('./quiet')
+const { buildRequests } = require('./requests')
 const { measureSetUp } = require('./set-up')
 const { measureStream } = require('./stream')
 const { measureDeploy, measureDrops, openVisitors } = require('./visitors')
@@ -28,12 +29,16 @@ answerParent({
   },
   echo: ({ group, payload, inFlight, times }) =>
     measureEcho(groups.get(group), buildBurst(payload, inFlight), times),
+  requests: ({ group, protocol, inFlight, times }) =>
+    measureEcho(groups.get(group), buildRequests(protocol, inFlight), times),
   fanOut: ({ group, socketIo, count, times }) =>
     measureFanOut(groups.get(group), buildOrder(socketIo, count), times),
   across: ({ group, socketIo, count, times }) =>
     measureFanOut(groups.get(group), buildOrder(socketIo, count), times, true),
   kept: ({ group, count, times }) =>
     measureFanOut(groups.get(group), { ...buildOrder(false, count), message: undefined }, times),
+  joined: ({ group, count, times }) =>
+    measureFanOut(groups.get(group), buildJsonOrder(count), times),
   comeBack: ({ target, clients, count }) =>
     measureComeBack(target, { ...buildOrder(false, count), clients }),
   drops: async (options) => measureDrops(await openVisitors(options), options),

@@ -50,10 +50,16 @@ function buildOrder (socketIo, count) {
   }
 }
 
+/** Returns the trigger for a route with joins, which accepts only JSON. */
+function buildJsonOrder (count) {
+  const request = JSON.stringify({ event: 'go', count })
+  return { count, request: maskedFrame('text', Buffer.from(request)) }
+}
+
 /** The close frame of a client, and the server's. */
 function buildClose () {
   const code = Buffer.from([1000 >> 8, 1000 & 0xff])
   return { request: maskedFrame('close', code), answer: plainFrame('close', code) }
 }
 
-module.exports = { buildBurst, buildClose, buildOrder, sayMessage }
+module.exports = { buildBurst, buildClose, buildJsonOrder, buildOrder, sayMessage }

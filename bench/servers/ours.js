@@ -25,7 +25,7 @@ async function start (
     { ...plugin, ...createEngine(requireOfOurs, broker) }
   )
   const { topic } = requireOfOurs('fastify-websock')
-  app.get('/ws', TASKS[task]({ app, asynchronous, commands, role, topic }))
+  app.get('/ws', TASKS[task]({ app, asynchronous, commands, role, topic, requireOfOurs }))
   await app.listen({ host: '127.0.0.1', port: 0, backlog: 4096 })
   // An older checkout has no such function.
   await app.websock.engineReady?.()
@@ -78,6 +78,23 @@ const TASKS = {
     }
   }),
 
+  requests ({ app, requireOfOurs }) {
+    const { Order, Receipt, z } = require('./request')
+    const { serializerCompiler, validatorCompiler } = requireOfOurs('fastify-type-provider-zod')
+    app.setValidatorCompiler(validatorCompiler)
+    app.setSerializerCompiler(serializerCompiler)
+    return buildRequestRoute(Order.extend({ event: z.literal('buy') }), Receipt)
+  },
+
+  typeBoxRequests: () => buildRequestRoute(
+    Type.Object({
+      event: Type.Literal('buy'),
+      item: Type.String({ maxLength: 64 }),
+      quantity: Type.Integer({ minimum: 1 })
+    }),
+    Type.Object({ item: Type.String(), total: Type.Integer() })
+  ),
+
   setUp: () => ({
     onRequest,
     schema: { querystring },
@@ -128,6 +145,29 @@ const TASKS = {
     return {
       schema: { websocket: { send: Say } },
       websocketHandler: { init: async (_request, ws) => { await ws.follow(all) }, handleIn }
+    }
+  },
+
+  joins ({ app, topic }) {
+    const all = topic('all', { keep: { messages: 100, ms: 60_000 } })
+    const receive = Type.Union([
+      Type.Object({ event: Type.Literal('open') }),
+      Type.Object({ event: Type.Literal('go'), count: Type.Integer() })
+    ])
+    const event = {
+      async open ({ since }, _state, ws) {
+        await ws.follow(all, since)
+        return ws.reply()
+      },
+      go ({ count }) {
+        for (let left = count; left > 0; left--) {
+          void app.websock.broadcast(all, JSON.parse(sayMessage(0)))
+        }
+      }
+    }
+    return {
+      schema: { websocket: { receive, send: Say, joins: { open: Type.Null() } } },
+      websocketHandler: { on: { event } }
     }
   },
 
@@ -183,6 +223,16 @@ const TASKS = {
         init: (_request, ws) => { connections.set(ws.id, ws) },
         terminate: (_reason, _state, ws) => { connections.delete(ws.id) }
       }
+    }
+  }
+}
+
+function buildRequestRoute (receive, receipt) {
+  const { buy } = require('./request')
+  return {
+    schema: { websocket: { receive, replies: { buy: receipt } } },
+    websocketHandler: {
+      on: { event: { buy: async (order, _state, ws) => ws.reply(await buy(order)) } }
     }
   }
 }

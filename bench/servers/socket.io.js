@@ -52,6 +52,17 @@ const TASKS = {
     socket.on('m', (message) => socket.emit('m', message))
   },
 
+  requests () {
+    const { Order, Receipt, buy } = require('./request')
+    return (socket) => {
+      socket.on('buy', async (message, acknowledge) => {
+        const order = Order.safeParse(message)
+        if (!order.success) return acknowledge({ error: order.error.message })
+        acknowledge(Receipt.parse(await buy(order.data)))
+      })
+    }
+  },
+
   fanOut (io) {
     const message = JSON.parse(sayMessage(0))
     return (socket) => {

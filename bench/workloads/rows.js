@@ -6,6 +6,7 @@ const BY_HAND = { name: '@fastify/websocket', server: 'fastify-websocket' }
 const OURS = { name: 'ours', server: 'ours' }
 const SOCKET_IO = { name: 'socket.io', server: 'socket.io', socketIo: true, payload: 'event' }
 const ELYSIA = { name: 'Elysia on Bun', server: 'elysia', runtime: 'bun' }
+const OURS_ON_BUN = { ...OURS, name: 'ours on Bun', runtime: 'bun' }
 
 /** The first row of each list is what the others are compared with. */
 function rowsFor (task, rows) {
@@ -22,7 +23,7 @@ const ECHO_ROWS = rowsFor('echo', [
   { name: 'crossws', server: 'crossws' }
 ])
 
-const BINARY_ROWS = [...ECHO_ROWS, ...rowsFor('echo', [ELYSIA])]
+const BINARY_ROWS = [...ECHO_ROWS, ...rowsFor('echo', [OURS_ON_BUN, ELYSIA])]
 
 /** Parsed, validated, serialized; compared with ws that does nothing of that. */
 const JSON_ROWS = [
@@ -33,8 +34,21 @@ const JSON_ROWS = [
     OURS,
     { ...OURS, name: 'ours, async handler', options: { asynchronous: true } },
     { ...SOCKET_IO, note: 'validates nothing' },
+    OURS_ON_BUN,
+    { ...OURS_ON_BUN, name: 'ours on Bun, async handler', options: { asynchronous: true } },
     ELYSIA
   ])
+]
+
+/** All validate the request and the response, except that TypeBox only serializes the response. */
+const REQUEST_ROWS = [
+  ...rowsFor('requests', [
+    { ...OURS, name: 'ours, zod' },
+    { ...OURS, name: 'ours, zod, again (A/A)', noise: true },
+    { ...SOCKET_IO, name: 'socket.io, acknowledgements, zod' },
+    { name: 'tRPC, zod', server: 'trpc' }
+  ]),
+  ...rowsFor('typeBoxRequests', [{ ...OURS, name: 'ours, TypeBox' }])
 ]
 
 // Its receivers send nothing: after half a minute a ping would come among the answers.
@@ -58,6 +72,7 @@ const FAN_OUT_ROWS = [
   ]),
   ...rowsFor('fanOut', [
     { ...SOCKET_IO, note: 'encodes JSON' },
+    { ...OURS_ON_BUN, options: SELDOM_PINGED },
     { ...ELYSIA, note: 'a topic of Bun' }
   ])
 ]
@@ -106,6 +121,14 @@ const KEPT_ROWS = [
     { ...OURS, options: SELDOM_PINGED, name: 'ours, again (A/A)', noise: true }
   ]),
   ...rowsFor('kept', [{ ...OURS, options: SELDOM_PINGED, name: 'ours, a kept topic' }])
+]
+
+const JOIN_ROWS = [
+  ...rowsFor('kept', [
+    { ...OURS, options: SELDOM_PINGED, name: 'ours, follow' },
+    { ...OURS, options: SELDOM_PINGED, name: 'ours, follow, again (A/A)', noise: true }
+  ]),
+  ...rowsFor('joins', [{ ...OURS, options: SELDOM_PINGED, name: 'ours, join', joins: true }])
 ]
 
 const COME_BACK_ROWS = rowsFor('comeBack', [
@@ -164,12 +187,14 @@ module.exports = {
   ENGINE_ROWS,
   FAN_OUT_ROWS,
   IDLE_ROWS,
+  JOIN_ROWS,
   JSON_ROWS,
   KEPT_MEMORY_ROWS,
   KEPT_ROWS,
   LOG_ROWS,
   PROCESSES_ROWS,
   QUIET_ROWS,
+  REQUEST_ROWS,
   SET_UP_ROWS,
   SUBSCRIPTION_ROWS,
   TIMER_ROWS

@@ -1,0 +1,40 @@
+'use strict'
+
+const { maskedFrame, plainFrame } = require('./frames')
+
+const ORDER = { item: 'a pot of green tea', quantity: 3 }
+const RECEIPT = { item: ORDER.item, total: 12 }
+
+/** The same request and response in the wire format of each library. */
+const PROTOCOLS = {
+  ours: {
+    request: (id) => JSON.stringify({ event: 'buy', ...ORDER, ref: `${id}` }),
+    response: (id) => JSON.stringify({ $reply: `${id}`, result: RECEIPT })
+  },
+  'socket.io': {
+    request: (id) => `42${id}${JSON.stringify(['buy', ORDER])}`,
+    response: (id) => `43${id}${JSON.stringify([RECEIPT])}`
+  },
+  trpc: {
+    request: (id) =>
+      JSON.stringify({ id, method: 'mutation', params: { input: ORDER, path: 'buy' } }),
+    response: (id) => JSON.stringify({ id, result: { type: 'data', data: RECEIPT } }),
+    // tRPC's client sends the requests of one tick as an array in one frame.
+    batch: (requests) => requests.length === 1 ? requests : [`[${requests.join(',')}]`]
+  }
+}
+
+/** Returns one write with `count` requests, and the bytes of their responses. */
+function buildRequests (protocol, count) {
+  const { request, response, batch = (requests) => requests } = PROTOCOLS[protocol]
+  const ids = Array.from({ length: count }, (_, index) => 1000 + index)
+  const toFrames = (texts, frame) =>
+    Buffer.concat(texts.map((text) => frame('text', Buffer.from(text))))
+  return {
+    count,
+    request: toFrames(batch(ids.map(request)), maskedFrame),
+    answer: toFrames(ids.map(response), plainFrame)
+  }
+}
+
+module.exports = { buildRequests }
