@@ -33,7 +33,7 @@ const RULES: Readonly<Record<string, readonly [ours: string, packages: string]>>
     'node:util type:fastify'
   ],
   telemetry: [
-    'errors log foreign-value lifecycle handler/.*',
+    'errors log foreign-value lifecycle maps handler/.*',
     'node:diagnostics_channel type:node:http type:fastify'
   ],
   protocol: ['wire/.* bytes', 'node:(buffer|zlib)'],

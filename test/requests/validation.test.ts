@@ -28,6 +28,13 @@ void t.test('hides the ref from a strict schema and passes it on as a string', a
   }
 })
 
+void t.test('echoes a ref that needs escaping in JSON', async (t) => {
+  const { peer } = await startChat(t)
+  for (const ref of ['a"b', 'a\\', 'a\n', '\ud800', '","error":"']) {
+    t.equal((await peer.ask({ event: 'say', text: 'hi', ref })).$reply, ref)
+  }
+})
+
 void t.test('an absent, null or empty ref gets a reply with $reply null', async (t) => {
   const { peer } = await startChat(t)
   for (const ref of [undefined, null, '']) {

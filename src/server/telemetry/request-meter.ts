@@ -1,4 +1,5 @@
 import type { FastifyInstance } from 'fastify'
+import { getOrAdd } from '../maps.ts'
 import { channels, type RequestEndMessage, type RequestStartMessage } from './channels.ts'
 
 /** The key for invalid messages of other kinds. The client chose their kind, so it is no label. */
@@ -6,6 +7,8 @@ const UNKNOWN_KIND = '(unknown)'
 
 /** The key for requests whose connection closed before they had a reply. */
 const UNANSWERED = 'unanswered'
+
+type Status = number | typeof UNANSWERED
 
 /** The joins of one kind on one route. */
 export interface JoinStats {
@@ -45,7 +48,7 @@ interface Unfinished {
  */
 export class RequestMeter {
   /** The number of requests by kind, then by status: 200, 400 to 599, or UNANSWERED. */
-  readonly statuses = new Map<string, Map<string, number>>()
+  readonly statuses = new Map<string, Map<Status, number>>()
   /** By kind. */
   readonly joins = new Map<string, JoinCounters>()
   readonly #route: string
@@ -58,7 +61,7 @@ export class RequestMeter {
 
   /** Adds a kind from the schema with zero counts, so that `rate()` sees its first request. */
   declare (kind: string, isJoin: boolean): void {
-    if (!this.statuses.has(kind)) this.statuses.set(kind, new Map([['200', 0]]))
+    if (!this.statuses.has(kind)) this.statuses.set(kind, new Map([[200, 0]]))
     if (isJoin && !this.joins.has(kind)) {
       this.joins.set(kind, { active: 0, ended: { left: 0, revoked: 0, closed: 0 } })
     }
@@ -82,9 +85,8 @@ export class RequestMeter {
   /** Records the end of a request. Does nothing if it has already ended. */
   ended (request: RequestStartMessage, outcome: RequestOutcome): void {
     if (this.#unfinished.get(request.id)?.requests.delete(request) !== true) return
-    const counts = this.statuses.get(request.kind) ?? new Map<string, number>()
-    this.statuses.set(request.kind, counts)
-    const status = String(outcome.statusCode ?? UNANSWERED)
+    const counts = getOrAdd(this.statuses, request.kind, createCounts)
+    const status = outcome.statusCode ?? UNANSWERED
     counts.set(status, (counts.get(status) ?? 0) + 1)
     if (channels.requestEnd.hasSubscribers) channels.requestEnd.publish({ request, ...outcome })
   }
@@ -116,4 +118,8 @@ export class RequestMeter {
     for (const join of unfinished.joins.keys()) this.joinEnded(id, join, 'closed')
     this.#unfinished.delete(id)
   }
+}
+
+function createCounts (): Map<Status, number> {
+  return new Map()
 }

@@ -20,6 +20,10 @@ export class Holdings<Value> {
     return this.#byKey.get(key) ?? NO_HOLDERS
   }
 
+  holdsAny (scope: Scope): boolean {
+    return this.#byScope.has(scope)
+  }
+
   keysOf (scope: Scope): Iterable<string> {
     return this.#byScope.get(scope) ?? []
   }

@@ -94,7 +94,7 @@ export class ScopedMembership extends Membership<ScopedMembershipOwner> {
   detach (scope: Scope): void {
     if (this.#current !== scope) return
     this.#current = CONNECTION
-    if (scope.type === 'join') return
+    if (scope.type === 'join' || !this.#cursors.holdsAny(scope)) return
     for (const [topic, cursor] of this.#cursors.takeFrom(scope)) {
       // The connection stays entitled to a topic that it already followed, even if a task fails.
       const owner = this.#cursors.holdersOf(topic).has(CONNECTION) ? CONNECTION : scope
@@ -106,7 +106,16 @@ export class ScopedMembership extends Membership<ScopedMembershipOwner> {
   /** Ends a successful request. What it added passes to the connection; a join keeps its own. */
   commit (scope: Scope): void {
     this.detach(scope)
-    if (scope.type === 'join') return
+    if (scope.type === 'request' && this.#holdsAny(scope)) this.#passToConnection(scope)
+  }
+
+  #holdsAny (scope: Scope): boolean {
+    return this.#subscriptions.holdsAny(scope) ||
+      this.#cursors.holdsAny(scope) ||
+      this.#entries.holdsAny(scope)
+  }
+
+  #passToConnection (scope: Scope): void {
     for (const [topic] of this.#subscriptions.takeFrom(scope)) {
       this.#subscriptions.set(CONNECTION, topic, true)
     }

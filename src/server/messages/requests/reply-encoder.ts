@@ -1,4 +1,6 @@
 import type { OutgoingFrame } from '../../../wire/frame.ts'
+import type { JoinFields } from '../../../wire/join.ts'
+import type { RequestRef } from '../../../wire/reply.ts'
 import type { ReplyEncoder } from '../../connection/requests/protocol.ts'
 import { FST_WEBSOCK_UNSENDABLE } from '../../errors.ts'
 import { ignoreRejection, isThenable, messageOf } from '../../foreign-value.ts'
@@ -11,8 +13,8 @@ import { pathOf, type RequestKind } from './kinds.ts'
 
 type Options = Omit<EncodeOptions, 'schema'>
 
-/** Encodes `{ ...envelope, result: value }`, with the value serialized by a reply schema. */
-export type EncodeResult = (envelope: object, value: unknown) => OutgoingFrame
+/** Encodes `{ $reply: ref, ...joined, result: value }`. A reply schema serializes the value. */
+export type EncodeResult = (ref: RequestRef, value: unknown, joined?: JoinFields) => OutgoingFrame
 
 /** Builds the encoder of a route. `results` has the function for each kind of request. */
 export function buildReplyEncoder (
@@ -20,8 +22,7 @@ export function buildReplyEncoder (
 ): ReplyEncoder {
   const encodeAsIs = buildEncode({ ...options, schema: new TypeToken() })
   return {
-    result: (kind, ref, value, joined) =>
-      (results.get(kind) as EncodeResult)({ $reply: ref, ...joined }, value),
+    result: (kind, ref, value, joined) => (results.get(kind) as EncodeResult)(ref, value, joined),
     error: (ref, error) => encodeAsIs({ $reply: ref, error }),
     ended: (ref, error) => encodeAsIs({ $ended: ref, error })
   }
@@ -34,16 +35,16 @@ export function buildEncodeResult (kind: RequestKind, options: Options): EncodeR
     ? buildEncodeJson(kind.schema, options)
     : buildEncodeWithCodec(kind.schema, options, encodeAsIs)
   let allowsNoValue: boolean | undefined
-  return (envelope, value) => {
+  return (ref, value, joined) => {
     try {
       if (isThenable(value)) {
         ignoreRejection(value)
         throw new TypeError('it is a promise: await it, or use ws.replyLater()')
       }
-      if (value !== undefined) return encodeValue(envelope, value)
+      if (value !== undefined) return encodeValue(ref, value, joined)
       // Compiled on first use: a schema that is only serialized need not suit the validator.
       allowsNoValue ??= acceptsNull(kind.schema, options)
-      if (allowsNoValue) return encodeAsIs({ ...envelope, result: null })
+      if (allowsNoValue) return encodeAsIs({ $reply: ref, ...joined, result: null })
       throw new TypeError('it has no value, and its schema does not allow null')
     } catch (error) {
       const cause = error instanceof FST_WEBSOCK_UNSENDABLE ? error.cause ?? error : error
@@ -56,18 +57,29 @@ export function buildEncodeResult (kind: RequestKind, options: Options): EncodeR
 /** The schema's serializer writes the value, and the envelope is written around that string. */
 function buildEncodeJson (schema: object, options: Options): EncodeResult {
   const encode = buildEncode({ ...options, schema })
-  return (envelope, value) => {
-    const start = JSON.stringify(envelope).slice(0, -1)
-    return { opcode: 'text', data: `${start},"result":${String(encode(value).data)}}` }
+  return (ref, value, joined) => {
+    const joinFields = joined === undefined ? '' : `,${JSON.stringify(joined).slice(1, -1)}`
+    const result = String(encode(value).data)
+    return { opcode: 'text', data: `{"$reply":${refToJson(ref)}${joinFields},"result":${result}}` }
   }
+}
+
+const PLAIN_REF = /^[\w.:-]*$/
+
+/** Most refs need no escaping, and quoting them is faster than `JSON.stringify`. */
+function refToJson (ref: RequestRef): string {
+  return typeof ref === 'string' && PLAIN_REF.test(ref) ? `"${ref}"` : JSON.stringify(ref)
 }
 
 function buildEncodeWithCodec (
   schema: object, { compilers }: Options, encodeAsIs: (message: unknown) => OutgoingFrame
 ): EncodeResult {
-  if (schema instanceof TypeToken) return (envelope, result) => encodeAsIs({ ...envelope, result })
+  if (schema instanceof TypeToken) {
+    return (ref, result, joined) => encodeAsIs({ $reply: ref, ...joined, result })
+  }
   const strip = buildStrip(schema, compilers)
-  return (envelope, value) => encodeAsIs({ ...envelope, result: strip(exposeMarks(value)) })
+  return (ref, value, joined) =>
+    encodeAsIs({ $reply: ref, ...joined, result: strip(exposeMarks(value)) })
 }
 
 /** Undefined counts as well, for `z.void()`. It has no JSON form, so null stands in for it. */
