@@ -10,7 +10,9 @@
 module.exports = {
   'test/asyncapi/schemas.test.ts': {
     'zod: received messages have the input type, sent ones the output':
-      'with the `codec` option, a zod codec ran in the wrong direction, and was described so'
+      'with the `codec` option, a zod codec ran in the wrong direction, and was described so',
+    'zod: received messages have the input type, sent ones the type that is serialized':
+      'the same test under its title in 0.3.0'
   },
   'test/client/messages.test.ts': {
     'a message that cannot be encoded throws, and is not sent':
