@@ -14,9 +14,11 @@ import type { Teardown } from './server.ts'
 
 const START_TIMEOUT_MS = 15_000
 
-/** Its path is short, as those of sockets must be. */
+/** Creates a temporary folder with a path that is short enough to hold Unix sockets. */
 export function createFolder (t: Teardown): string {
-  const folder = mkdtempSync('/tmp/websock-test-')
+  // The default temporary folder of macOS is too long.
+  const parent = process.platform === 'darwin' ? '/tmp' : tmpdir()
+  const folder = mkdtempSync(join(parent, 'websock-test-'))
   t.teardown(() => rmSync(folder, { recursive: true, force: true }))
   return folder
 }
