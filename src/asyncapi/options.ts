@@ -35,38 +35,39 @@ export interface AsyncApiOptions {
 
 const OPTIONS: OptionTable<AsyncApiOptions> = {
   info: [{
-    words: 'an object whose title, version and description are strings if set',
-    fits: (value) =>
+    expected: 'an object whose title, version and description are strings if set',
+    validate: (value) =>
       isRecord(value) &&
       ['title', 'version', 'description'].every((key) => isOptionalString(value[key]))
   }],
   servers: [{
-    words: 'an object of servers such as { production: { host: "example.com", protocol: "wss" } }',
-    fits: (value) =>
+    expected:
+      'an object of servers such as { production: { host: "example.com", protocol: "wss" } }',
+    validate: (value) =>
       isMapOf(value, ({ host, protocol }) =>
         typeof host === 'string' && typeof protocol === 'string')
   }],
   tags: [{
-    words: 'an array of tags such as { name: "chat", description: "…" }',
-    fits: (value) =>
+    expected: 'an array of tags such as { name: "chat", description: "…" }',
+    validate: (value) =>
       Array.isArray(value) &&
       value.every((tag) =>
         isRecord(tag) && typeof tag['name'] === 'string' && isOptionalString(tag['description']))
   }],
   securitySchemes: [{
-    words:
+    expected:
       'an object of schemes such as { session: { type: "httpApiKey", in: "cookie", name: "sid" } }',
-    fits: (value) => isMapOf(value, ({ type }) => typeof type === 'string')
+    validate: (value) => isMapOf(value, ({ type }) => typeof type === 'string')
   }],
   transform: [FUNCTION],
   hide: [FUNCTION],
   refResolver: [{
-    words: 'an object with the function buildLocalReference',
-    fits: (value) => isRecord(value) && isFunction(value['buildLocalReference'])
+    expected: 'an object with the function buildLocalReference',
+    validate: (value) => isRecord(value) && isFunction(value['buildLocalReference'])
   }],
   routePrefix: [{
-    words: 'a path that begins with / and has no parameters',
-    fits: (value) => typeof value === 'string' && /^\/[\w\-.~/]*$/.test(value)
+    expected: 'a path that begins with / and has no parameters',
+    validate: (value) => typeof value === 'string' && /^\/[\w\-.~/]*$/.test(value)
   }]
 }
 

@@ -20,10 +20,10 @@ export interface WebsockMetricsOptions {
 
 const OPTIONS = {
   // Validated in `register`, because it has its own error code.
-  registry: [{ words: '', fits: () => true }],
+  registry: [{ expected: '', validate: () => true }],
   prefix: [{
-    words: 'letters, digits and _',
-    fits: (value) => typeof value === 'string' && /^[a-zA-Z_][a-zA-Z0-9_]*$/.test(value)
+    expected: 'letters, digits and _',
+    validate: (value) => typeof value === 'string' && /^[a-zA-Z_][a-zA-Z0-9_]*$/.test(value)
   }, 'websocket_']
 } as const satisfies OptionTable<WebsockMetricsOptions>
 

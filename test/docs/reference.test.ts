@@ -59,7 +59,7 @@ void t.test('the docblock of each option states its default and its range', (t) 
     const [rule, value] = tables[name] ?? []
     if (value === undefined) t.match(byDefault, /^(JSON|unlimited|off|all|none|as)\b/, name)
     else t.strictSame(valueOf(byDefault), value, name)
-    const [, min, max] = /^an integer from (\d+) to (\d+)$/.exec(rule?.words ?? '') ?? []
+    const [, min, max] = /^an integer from (\d+) to (\d+)$/.exec(rule?.expected ?? '') ?? []
     const bounds = [...effect.matchAll(BOUNDS)]
     if (min === undefined) continue
     t.strictSame(bounds.map(([, from = '', to = '']) => [valueOf(from), valueOf(to)]),

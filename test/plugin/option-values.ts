@@ -8,7 +8,7 @@ interface Row {
   readonly accepted: readonly unknown[]
   readonly refused: readonly unknown[]
   /** Matches the rule in the error text. */
-  readonly words: RegExp
+  readonly expected: RegExp
 }
 
 export const MIB = 1024 * 1024
@@ -21,7 +21,7 @@ const engine = new MemoryNetwork().createEngine()
 const boolean: Row = {
   accepted: [true, false],
   refused: [null, 0, 1, '', 'true', [], {}],
-  words: /^a boolean$/
+  expected: /^a boolean$/
 }
 
 function integer (min: number, max: number): Row {
@@ -31,13 +31,13 @@ function integer (min: number, max: number): Row {
       min - 1, max + 1, min + 0.5, NaN, Infinity, -Infinity, null, true, '', `${min}`, 10n, [min],
       {}, circle, Symbol('x'), () => min
     ],
-    words: new RegExp(`^an integer from ${min} to ${max}$`)
+    expected: new RegExp(`^an integer from ${min} to ${max}$`)
   }
 }
 
-function oneOf (words: RegExp, ...accepted: string[]): Row {
+function oneOf (expected: RegExp, ...accepted: string[]): Row {
   const refused = [null, '', 'fatal', accepted[0]?.toUpperCase(), true, 30, accepted]
-  return { accepted, refused, words }
+  return { accepted, refused, expected }
 }
 
 /** One row for each option. options.test.ts fails for an option without a row. */
@@ -56,12 +56,12 @@ export const ROWS: {
       ['//example.com:port'], ['*'], ['//*'], ['//*.'], ['//a.*.example.com'],
       ['//example.com', 'example.org'], [['//example.com']]
     ],
-    words: /^true, false, a function, or a list of origins such as /
+    expected: /^true, false, a function, or a list of origins such as /
   },
   subprotocols: {
     accepted: [[], ['chat'], ['a', "b.c-d_1!#$%&'*+^`|~"]],
     refused: [null, '', 'chat', {}, true, [''], ['a b'], ['a,b'], ['é'], ['a"'], [1], [['a']]],
-    words: /^a list of tokens/
+    expected: /^a list of tokens/
   },
   requireSubprotocol: boolean,
   codec: {
@@ -74,7 +74,7 @@ export const ROWS: {
       { opcode: 'ping', decode, encode }, { opcode: 1, decode, encode },
       { opcode: 'text', decode: 'x', encode }, { a: { decode } }, { 'a b': { decode, encode } }
     ],
-    words: /^an object with decode or decodeAll, and encode, /
+    expected: /^an object with decode or decodeAll, and encode, /
   },
   maxMessageBytes: integer(1, 1024 * MIB),
   maxMessageDepth: integer(1, 1_000_000),
@@ -86,7 +86,7 @@ export const ROWS: {
       null, 0, 1, '', 'true', [], { threshold: -1 }, { threshold: 1024 * MIB + 1 },
       { threshold: 0.5 }, { threshold: '1' }, { threshold: 1, level: 1 }
     ],
-    words: /^a boolean, or \{ threshold: an integer from 0 to 1073741824 \}$/
+    expected: /^a boolean, or \{ threshold: an integer from 0 to 1073741824 \}$/
   },
   heartbeatIntervalMs: integer(0, DAY),
   heartbeatTimeoutMs: integer(0, DAY),
@@ -115,7 +115,7 @@ export const ROWS: {
       { messages: 1, intervalMs: 0 }, { messages: 1, intervalMs: 3_600_001 },
       { messages: 1, over: 'drop' }, { messages: 1, perSecond: 1 }, { messages: undefined }
     ],
-    words: /^\{ messages: an integer .* over: "close" or "wait" \} with messages or bytes$/
+    expected: /^\{ messages: an integer .* over: "close" or "wait" \} with messages or bytes$/
   },
   initTimeoutMs: integer(1, DAY / 24),
   upgradeTimeoutMs: integer(1, DAY / 24),
@@ -128,7 +128,7 @@ export const ROWS: {
   connectionLogFields: {
     accepted: [[], ['route', 'code'], ['websocket', 'durationMs', 'error']],
     refused: [null, 'route', ['url'], [''], [1], [['route']]],
-    words: /^a list of websocket, route, durationMs, /
+    expected: /^a list of websocket, route, durationMs, /
   },
   maxConnections: { ...integer(1, 16_777_216), pluginOnly: true },
   engine: {
@@ -137,7 +137,7 @@ export const ROWS: {
     refused: ['redis', {}, null, ...[{ maxPayloadBytes: 256 * 1024 - 1 }, { stop: undefined }].map(
       (wrong) => Object.assign(new MemoryNetwork().createEngine(), wrong)
     )],
-    words: /an engine/
+    expected: /an engine/
   },
   maxConnectionsPerKey: {
     pluginOnly: true,
@@ -147,7 +147,7 @@ export const ROWS: {
       { key: () => 'a' }, { max: 0, key: () => 'a' }, { max: '1', key: () => 'a' },
       { max: 1, key: 'ip' }
     ],
-    words: /^an integer from 1 to 16777216, or \{ max, key \}$/
+    expected: /^an integer from 1 to 16777216, or \{ max, key \}$/
   },
   maxKeptBytes: { ...integer(1, 68_719_476_736), pluginOnly: true },
   shutdownCode: {
@@ -156,7 +156,7 @@ export const ROWS: {
     refused: [
       999, 1002, 1004, 1005, 1006, 1011, 1015, 2999, 5000, 1012.5, NaN, null, '1012', [1012], {}
     ],
-    words: /^1000, 1001, 1012, 1013 or an integer from 3000 to 4999$/
+    expected: /^1000, 1001, 1012, 1013 or an integer from 3000 to 4999$/
   },
   drain: {
     pluginOnly: true,
@@ -171,6 +171,6 @@ export const ROWS: {
       { batchIntervalMs: 3_600_001 }, { timeoutMs: 0 }, { timeoutMs: DAY + 1 }, { timeout: 1 },
       { timeoutMs: '1' }
     ],
-    words: /^\{ batchSize: .* timeoutMs: an integer from 1 to 86400000 \}$/
+    expected: /^\{ batchSize: .* timeoutMs: an integer from 1 to 86400000 \}$/
   }
 }

@@ -58,7 +58,7 @@ void t.test('a route that requires a subprotocol must have one', async (t) => {
 })
 
 for (const name of names) {
-  const { accepted, refused, words, pluginOnly } = ROWS[name]
+  const { accepted, refused, expected, pluginOnly } = ROWS[name]
 
   void t.test(`${name} of the plugin is checked at register`, async (t) => {
     await t.resolves(register(t, { [name]: accepted[0] }))
@@ -70,7 +70,7 @@ for (const name of names) {
       const { code, message } = await failure(() => resolvePluginOptions({ [name]: value }))
       const [, option, rule] =
         /^Option `(\w+)` of fastify-websock must be (.*), got /.exec(message) ?? []
-      t.match([code, option, rule], ['FST_WEBSOCK_INVALID_OPTION', name, words], message)
+      t.match([code, option, rule], ['FST_WEBSOCK_INVALID_OPTION', name, expected], message)
     }
   })
 

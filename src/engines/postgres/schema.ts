@@ -22,8 +22,8 @@ export interface PostgresSchemaOptions {
 }
 
 const SCHEMA_NAME: Rule = {
-  words: '1 to 63 lowercase letters, digits and `_`, not starting with a digit or `pg_`',
-  fits: (value) => typeof value === 'string' && /^(?!pg_)[a-z_][a-z\d_]{0,62}$/.test(value)
+  expected: '1 to 63 lowercase letters, digits and `_`, not starting with a digit or `pg_`',
+  validate: (value) => typeof value === 'string' && /^(?!pg_)[a-z_][a-z\d_]{0,62}$/.test(value)
 }
 
 export const SCHEMA_OPTIONS = {

@@ -4,8 +4,8 @@ import { FST_WEBSOCK_INVALID_OPTION, FST_WEBSOCK_UNKNOWN_OPTION } from '../error
 /** A validation rule for an option's value. */
 export interface Rule {
   /** Describes valid values. It completes the error message "Option `name` must be …". */
-  readonly words: string
-  readonly fits: (value: unknown) => boolean
+  readonly expected: string
+  readonly validate: (value: unknown) => boolean
 }
 
 /** The rule and the default of each option of `O`. An option without a default stays undefined. */
@@ -45,8 +45,8 @@ export function checkOptions<O extends object> (
       throw new FST_WEBSOCK_UNKNOWN_OPTION(name, where, Object.keys(table).join(', '))
     }
     const [rule] = table[name as keyof O]
-    if (!rule.fits(value)) {
-      throw new FST_WEBSOCK_INVALID_OPTION(`\`${name}\` ${where}`, rule.words, show(value))
+    if (!rule.validate(value)) {
+      throw new FST_WEBSOCK_INVALID_OPTION(`\`${name}\` ${where}`, rule.expected, show(value))
     }
   }
   return set
@@ -82,20 +82,24 @@ export function show (value: unknown): string {
 
 // Rules shared by several option tables.
 
-export const BOOLEAN: Rule = { words: 'a boolean', fits: (value) => typeof value === 'boolean' }
-export const FUNCTION: Rule = { words: 'a function', fits: isFunction }
+export const BOOLEAN: Rule = {
+  expected: 'a boolean',
+  validate: (value) => typeof value === 'boolean'
+}
+export const FUNCTION: Rule = { expected: 'a function', validate: isFunction }
 
 export function integer (min: number, max: number): Rule {
   return {
-    words: `an integer from ${min} to ${max}`,
-    fits: (value) => Number.isInteger(value) && (value as number) >= min && (value as number) <= max
+    expected: `an integer from ${min} to ${max}`,
+    validate: (value) =>
+      Number.isInteger(value) && (value as number) >= min && (value as number) <= max
   }
 }
 
 export function text (maxLength: number): Rule {
   return {
-    words: `a string of at most ${maxLength} characters`,
-    fits: (value) => typeof value === 'string' && value.length <= maxLength
+    expected: `a string of at most ${maxLength} characters`,
+    validate: (value) => typeof value === 'string' && value.length <= maxLength
   }
 }
 
@@ -103,20 +107,20 @@ export function text (maxLength: number): Rule {
 export function oneOf (...values: readonly string[]): Rule {
   const quoted = values.map((value) => `"${value}"`)
   return {
-    words: `${quoted.slice(0, -1).join(', ')} or ${quoted.at(-1)}`,
-    fits: (value) => values.some((known) => known === value)
+    expected: `${quoted.slice(0, -1).join(', ')} or ${quoted.at(-1)}`,
+    validate: (value) => values.some((known) => known === value)
   }
 }
 
 /** Accepts an object whose fields are valid options of the table. */
 export function optionsOf (table: Readonly<Record<string, readonly [Rule, unknown?]>>): Rule {
-  const parts = Object.entries(table).map(([name, [{ words }]]) => `${name}: ${words}`)
+  const parts = Object.entries(table).map(([name, [{ expected }]]) => `${name}: ${expected}`)
   return {
-    words: `{ ${parts.join(', ')} }`,
+    expected: `{ ${parts.join(', ')} }`,
     // Avoids copying the object: this checks `keep`, and apps often call `topic()` per message.
-    fits: (value) => isRecord(value) && Object.keys(value).every((name) =>
+    validate: (value) => isRecord(value) && Object.keys(value).every((name) =>
       value[name] === undefined ||
-      (Object.hasOwn(table, name) && table[name]?.[0].fits(value[name]) === true))
+      (Object.hasOwn(table, name) && table[name]?.[0].validate(value[name]) === true))
   }
 }
 

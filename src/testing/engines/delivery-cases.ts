@@ -53,7 +53,7 @@ export const deliveryCases: readonly EngineCase[] = [
       '256 KiB',
     run: async (harness) => {
       const engine = await harness.createEngine()
-      assert.ok(ENGINE.fits(engine), `must be ${ENGINE.words}, maxPayloadBytes is ` +
+      assert.ok(ENGINE.validate(engine), `must be ${ENGINE.expected}, maxPayloadBytes is ` +
         `${engine.maxPayloadBytes}`)
     }
   },
