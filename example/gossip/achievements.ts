@@ -1,6 +1,6 @@
 // Section 9: the achievements of a game, in the memory of this node.
-import { buildAchievement, type Achievement, type Errors } from './achievement.ts'
-import { fail, TRY_AGAIN } from './answer.ts'
+import { buildAchievement, type Achievement, type Errors } from './build-achievement.ts'
+import { fail, TRY_AGAIN } from './responses.ts'
 import type { Request } from './protocol.ts'
 import type { Family, Result, Session, Ws } from './session.ts'
 

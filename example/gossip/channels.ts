@@ -1,5 +1,5 @@
 // Section 5: talk on channels.
-import { confirm, fail, overLimit } from './answer.ts'
+import { confirm, fail, overLimit } from './responses.ts'
 import { MAX_CHANNELS } from './payloads.ts'
 import type { Family, Session } from './session.ts'
 import { subscribeAll } from './subscribe-all.ts'

@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises'
-import { Agreement, isQuestion } from './agreement.ts'
-import { bytesOf, Entry, type StoredReport, type OnlineGame } from './entry.ts'
+import { Agreement, isQuestion } from './barrier.ts'
+import { bytesOf, Entry, type StoredReport, type OnlineGame } from './directory-entry.ts'
 import type { NetworkOptions } from './network.ts'
 import { MAX_FRAME_BYTES } from './payloads.ts'
 import { topics } from './topics.ts'

@@ -1,5 +1,5 @@
 // Section 8: the games that are online.
-import { answerForEach, fail } from './answer.ts'
+import { answerForEach, fail } from './responses.ts'
 import type { KnownGame } from './known-games.ts'
 import type { Family } from './session.ts'
 

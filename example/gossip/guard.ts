@@ -1,6 +1,6 @@
 // Sections 2, 3 and 10: the frames that are answered without a handler.
 import type { InvalidMessage, Push, Stop } from 'fastify-websock'
-import { fail, TRY_AGAIN } from './answer.ts'
+import { fail, TRY_AGAIN } from './responses.ts'
 import { isRequest, type ToGame } from './protocol.ts'
 import type { Session, Ws } from './session.ts'
 

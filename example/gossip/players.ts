@@ -1,5 +1,5 @@
 // Section 6: the players of games.
-import { answerForEach, confirm, fail, TRY_AGAIN } from './answer.ts'
+import { answerForEach, confirm, fail, TRY_AGAIN } from './responses.ts'
 import type { KnownGame } from './known-games.ts'
 import type { Request } from './protocol.ts'
 import type { Family, Session, Ws } from './session.ts'

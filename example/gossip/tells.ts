@@ -1,5 +1,5 @@
 // Section 7: private messages from player to player.
-import { confirm, fail } from './answer.ts'
+import { confirm, fail } from './responses.ts'
 import type { Family } from './session.ts'
 import { topics } from './topics.ts'
 

@@ -1,5 +1,5 @@
 import { topic } from 'fastify-websock'
-import type { Question } from './agreement.ts'
+import type { Question } from './barrier.ts'
 import type { News } from './protocol.ts'
 import type { Talk } from './watch.ts'
 import type { Report } from './report.ts'

@@ -1,5 +1,5 @@
 import { Type, type FastifyPluginAsyncTypebox, type Static } from '@fastify/type-provider-typebox'
-import type { OnlineGame } from './entry.ts'
+import type { OnlineGame } from './directory-entry.ts'
 import type { KnownGame } from './known-games.ts'
 import type { Network } from './network.ts'
 import { Names, Talk as OnChannel } from './payloads.ts'

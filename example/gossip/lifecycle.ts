@@ -1,5 +1,5 @@
 // Section 4: a connection from its authentication to its end.
-import { goodbye, TRY_AGAIN } from './answer.ts'
+import { goodbye, TRY_AGAIN } from './responses.ts'
 import { isChannel } from './channels.ts'
 import { subscribeAll } from './subscribe-all.ts'
 import type { KnownGame } from './known-games.ts'
