@@ -2,10 +2,7 @@ import type { FastifyPluginAsync } from 'fastify'
 
 const MIB = 1024 * 1024
 
-/**
- * Sends each message back unchanged. For conformance suites, so with limits for their largest
- * cases.
- */
+/** Echoes each message. The limits are raised for the largest cases of conformance suites. */
 export const echo: FastifyPluginAsync = async (app) => {
   app.get('/ws/echo', {
     schema: { summary: 'Sends each message back unchanged', tags: ['demo'] },

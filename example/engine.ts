@@ -19,7 +19,7 @@ export async function openEngine (
   if (POSTGRES_URL) return openPostgres(app, POSTGRES_URL)
   const { DatabaseSync: Database } = (process.getBuiltinModule('node:sqlite') ?? {}) as
     { DatabaseSync?: LocalEngineOptions['Database'] }
-  // Port 0 is another one at each start.
+  // With port 0 the port changes on every start, so it cannot identify the history.
   if (Database !== undefined && process.platform !== 'win32' && PORT !== '0') {
     return localEngine(`example-${PORT}`, { Database })
   }

@@ -1,6 +1,6 @@
 /**
- * Resolves with the first SIGINT or SIGTERM. Later ones do nothing: a terminal signals every
- * process, and the first process passes the signal on to the others.
+ * Resolves with the first SIGINT or SIGTERM, and ignores later ones. A worker gets Ctrl-C twice:
+ * from the terminal, and from the primary process.
  */
 export function firstSignal (): Promise<NodeJS.Signals> {
   return new Promise((resolve) => {

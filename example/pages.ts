@@ -15,8 +15,10 @@ const CLIENT = join(
   'dist/client/index.mjs'
 )
 
+/** The source files that the pages link to. */
 const SOURCES = [
   'answer.ts',
+  'answer-writer.ts',
   'ask.ts',
   'chat.ts',
   'connection-timer/connection-timer.ts',
@@ -29,9 +31,7 @@ const SOURCES = [
 /** The version of the package. */
 export const { version } = require('fastify-websock/package.json') as { version: string }
 
-/**
- * Serves the pages. The files are read once, so a request cannot reach a file outside their folder.
- */
+/** Serves the pages. They are read at startup, so no request can reach another file. */
 export const pages: FastifyPluginAsync<{ folder: string }> = async (app, { folder }) => {
   const files = new Map(readdirSync(folder).map((name) => [name, readFileSync(join(folder, name))]))
   const serve = (url: string, name: string): void => {
@@ -45,12 +45,12 @@ export const pages: FastifyPluginAsync<{ folder: string }> = async (app, { folde
   }
   for (const [name, page] of files) {
     if (extname(name) !== '.html') continue
-    // Each page begins with its title.
+    // The layout is the start of the document, and each page continues it with its <title>.
     files.set(name, Buffer.from(`${files.get('layout.html')}${page}`.replace('VERSION', version)))
   }
   files.set('client.js', readFileSync(CLIENT))
   for (const name of files.keys()) serve(`/pages/${name}`, name)
-  // The source code of the examples.
+
   for (const name of SOURCES) {
     const source = readFileSync(join(folder, '..', name))
     app.get(`/code/${name}`, (_request, reply) => {

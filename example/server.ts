@@ -22,7 +22,7 @@ const { GOSSIP_GAMES, GOSSIP_HEARTBEAT_MS, GOSSIP_ADMIN_TOKEN, INBOX_SECRET } = 
 const workers = Number(process.env['WORKERS'] || 1)
 
 async function main (): Promise<void> {
-  // A name or a room has up to 64 characters, and a character up to two code units.
+  // Names and rooms have up to 64 characters, which is up to 128 UTF-16 code units.
   const app = Fastify({ logger: { level: 'warn' }, routerOptions: { maxParamLength: 128 } })
   const engine = await openEngine(app, process.env, workers)
   await app.register(websock, engine === undefined ? {} : { engine })
@@ -31,8 +31,8 @@ async function main (): Promise<void> {
       title: 'The example server of fastify-websock',
       version,
       description:
-        'A connection timer, a chat, an answer of a language model, Gossip (a network of games), ' +
-        'an echo and a stream of tokens.'
+        'A support inbox, a chat, a resumable LLM response, a token stream, a connection ' +
+        'timer, an echo, and Gossip (a chat network for games).'
     },
     tags: [
       { name: 'demo', description: 'Small examples' },
@@ -56,20 +56,20 @@ async function main (): Promise<void> {
   // `__dirname` is example/dist.
   await app.register(pages, { folder: join(__dirname, '..', 'pages') })
 
-  const at = await app.listen({
+  const address = await app.listen({
     host: process.env['HOST'] ?? '127.0.0.1',
     port: Number(process.env['PORT'] ?? 3000)
   })
-  // Its connection to the first process keeps a worker alive.
+  // A worker only exits after it has disconnected from the primary process.
   void firstSignal().then(() => app.close()).finally(() => cluster.worker?.disconnect())
-  // Until then clients of the chat are closed with 1013, and come back.
+  // Chat clients that connect before the engine is ready may get 1013, and reconnect.
   await app.websock.engineReady()
-  if (cluster.worker === undefined || cluster.worker.id === 1) greet(at)
+  if (cluster.worker === undefined || cluster.worker.id === 1) greet(address)
 }
 
-/** Prints where the start page is, and how games join. */
-function greet (at: string): void {
-  console.log(`Open ${at}/ in a browser.\n`)
+/** Prints the URL of the start page, and the credentials of the demo games. */
+function greet (address: string): void {
+  console.log(`Open ${address}/ in a browser.\n`)
   if (!GOSSIP_GAMES) {
     console.log("Gossip's demo games:\n")
     for (const game of DEMO_GAMES) {
@@ -83,7 +83,7 @@ function greet (at: string): void {
 runWorkers(workers, () => {
   main().catch((error: unknown) => {
     console.error(error instanceof Error ? error.message : error)
-    // Its engine would keep the process alive.
+    // The engine would keep the process alive.
     process.exit(1)
   })
 })

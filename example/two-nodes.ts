@@ -20,11 +20,11 @@ async function startNode (port: number): Promise<void> {
   await app.register(pages, { folder: join(__dirname, '..', 'pages') })
   app.get('/healthz', (_request, reply) => reply.code(app.websock.ready() ? 200 : 503).send())
 
-  const at = await app.listen({ host: '127.0.0.1', port })
+  const address = await app.listen({ host: '127.0.0.1', port })
   void firstSignal().then(() => app.close())
-  // Until then clients of the chat are closed with 1013, and come back.
+  // Chat clients that connect before the engine is ready may get 1013, and reconnect.
   await app.websock.engineReady()
-  console.log(`node ${process.pid}: ${at}/chat`)
+  console.log(`node ${process.pid}: ${address}/chat`)
 }
 
 async function main (): Promise<void> {
@@ -32,8 +32,10 @@ async function main (): Promise<void> {
   if (port !== undefined) return startNode(Number(port))
   const nodes = (process.env['PORTS'] ?? '3001,3002')
     .split(',')
-    .map((each) => fork(__filename, [each]))
-  void firstSignal().then((signal) => { for (const node of nodes) node.kill(signal) })
+    .map((nodePort) => fork(__filename, [nodePort]))
+  void firstSignal().then((signal) => {
+    for (const node of nodes) node.kill(signal)
+  })
   await Promise.all(nodes.map((node) => once(node, 'exit')))
 }
 

@@ -2,18 +2,17 @@ import cluster from 'node:cluster'
 import { firstSignal } from './first-signal.ts'
 
 /**
- * Calls `start` in as many processes, which share one port. A process that dies is replaced after a
- * second, so that one that cannot start does not keep the processor busy.
- * SIGTERM and SIGINT go to all of them.
+ * Calls `start` in `count` processes that share one port, and forwards SIGTERM and SIGINT to them.
+ * A worker that exits is restarted after a second, so that a crash loop does not saturate the CPU.
  */
 export function runWorkers (count: number, start: () => void): void {
   if (!(count > 1) || cluster.isWorker) return start()
-  let isEnding = false
-  const fork = (): void => { if (!isEnding) cluster.fork() }
+  let isShuttingDown = false
+  const fork = (): void => { if (!isShuttingDown) cluster.fork() }
   for (let i = 0; i < count; i++) fork()
   cluster.on('exit', () => { setTimeout(fork, 1000) })
   void firstSignal().then((signal) => {
-    isEnding = true
+    isShuttingDown = true
     for (const worker of Object.values(cluster.workers ?? {})) worker?.process.kill(signal)
   })
 }

@@ -3,19 +3,18 @@ import { typed } from 'fastify-websock'
 
 const PATH = '/ws/connection_timer'
 
-/** Tells a client how long it has been connected: when it asks, and each `everyMs` milliseconds. */
+/** Tells a client how long it has been connected: on request, and every `everyMs` milliseconds. */
 export const connectionTimer: FastifyPluginAsyncTypebox = async (app) => {
   app.get(`${PATH}/:name?`, {
     schema: {
       summary: 'How long a client has been connected',
       description:
-        'The server answers the text `request_timer` with the seconds since the connection ' +
-        'began. ' +
-        'It also sends them each `everyMs` milliseconds. Other messages are ignored.',
+        'The server responds to the text `request_timer` with the age of the connection, in ' +
+        'seconds. It also sends that every `everyMs` milliseconds. Other messages are ignored.',
       tags: ['demo'],
       params: Type.Object({
         name: Type.Optional(
-          Type.String({ description: 'the name of the connection', examples: ['ann'] })
+          Type.String({ description: 'A name for the connection', examples: ['ann'] })
         )
       }),
       querystring: Type.Object({
@@ -23,7 +22,7 @@ export const connectionTimer: FastifyPluginAsyncTypebox = async (app) => {
           minimum: 50,
           maximum: 3_600_000,
           default: 15_000,
-          description: 'milliseconds between two alerts'
+          description: 'The alert interval in milliseconds'
         })
       }),
       websocket: { info: typed<'alert'>() }

@@ -3,46 +3,49 @@ import type { Websock } from 'fastify-websock'
 import { Compile } from 'typebox/compile'
 import { topics } from './topics.ts'
 
-/** A node asks whether the others have what it has published in the directory before. */
-const QuestionSchema = Type.Object({ node: Type.String(), question: Type.Integer() })
-export type Question = Static<typeof QuestionSchema>
-export const isQuestion = Compile(QuestionSchema)
+/** Asks the other nodes for an acknowledgement. `question` is a sequence number. */
+const BarrierRequestSchema = Type.Object({ node: Type.String(), question: Type.Integer() })
+export type BarrierRequest = Static<typeof BarrierRequestSchema>
+export const isBarrierRequest = Compile(BarrierRequestSchema)
 
-/** The most time that a game waits for the other nodes: one may have died. */
+/** Limits the wait, because a node may have crashed. */
 const MAX_WAIT_MS = 1_000
 
-/** Lets a node wait until the others know what it knows. */
-export class Agreement {
+/**
+ * Waits until the other nodes have processed this node's directory reports. The broker keeps the
+ * order of a topic, so a node that acknowledges a later message has received the earlier ones.
+ */
+export class Barrier {
   readonly #websock: Websock
   readonly #node: string
-  readonly #answers = new Map<number, () => void>()
-  #asked = 0
+  readonly #pending = new Map<number, () => void>()
+  #sequence = 0
 
   constructor (websock: Websock, node: string) {
     this.#websock = websock
     this.#node = node
     websock.subscribe(topics.answers(node), {
-      handleInfo: (question) => this.#answers.get(question)?.()
+      handleInfo: (question) => this.#pending.get(question)?.()
     })
   }
 
-  /** Resolves when all other nodes have the reports that this node has published. */
-  async reached (): Promise<void> {
+  /** Resolves when all other nodes have acknowledged, or after MAX_WAIT_MS. */
+  async wait (): Promise<void> {
     const nodes = this.#websock.presence(topics.directory)
     let waiting = nodes.filter(({ key }) => key !== this.#node).length
     if (waiting === 0) return
-    const question = ++this.#asked
+    const question = ++this.#sequence
     let timer: NodeJS.Timeout | undefined
     await new Promise<void>((resolve) => {
       timer = setTimeout(resolve, MAX_WAIT_MS)
-      this.#answers.set(question, () => { if (--waiting === 0) resolve() })
+      this.#pending.set(question, () => { if (--waiting === 0) resolve() })
       this.#websock.publish(topics.directory, { node: this.#node, question })
     })
     clearTimeout(timer)
-    this.#answers.delete(question)
+    this.#pending.delete(question)
   }
 
-  answer ({ node, question }: Question): void {
+  acknowledge ({ node, question }: BarrierRequest): void {
     if (node !== this.#node) this.#websock.publish(topics.answers(node), question)
   }
 }

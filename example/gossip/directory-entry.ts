@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Report } from './report.ts'
 
-/** A game with a sign of life in the last 60 s. */
+/** A game that has been active in the last 60 s. */
 export interface OnlineGame {
   readonly supports: readonly string[]
   readonly channels: readonly string[]
@@ -16,22 +16,25 @@ export interface StoredReport extends Report {
   readonly expiry: NodeJS.Timeout
 }
 
-/** The state of one game, from the reports of all nodes. */
-export class Entry {
+/** The state of one game, merged from the reports of all nodes. */
+export class DirectoryEntry {
   /** The reports by node. */
   readonly reports = new Map<string, StoredReport>()
   players: readonly string[] = []
   playersBytes = bytesOf([])
   edition = 0
   sockets = 0
-  /** Undefined when the game is offline. A new object for each change. */
+  /** Undefined while offline. Replaced on change, so it can be compared by identity. */
   online: OnlineGame | undefined
-  gone: NodeJS.Timeout | undefined
+  /** Fires when the game has had no connection for 60 s. */
+  goneTimer: NodeJS.Timeout | undefined
 
   /** Replaces the player list. Returns the growth in bytes. */
   setPlayers (players: readonly string[], edition: number): number {
     const before = this.playersBytes
-    Object.assign(this, { players, edition, playersBytes: bytesOf(players) })
+    this.players = players
+    this.edition = edition
+    this.playersBytes = bytesOf(players)
     return this.playersBytes - before
   }
 
@@ -45,7 +48,7 @@ export class Entry {
   }
 }
 
-/** Merges the reports of nodes on which the game has sockets, or else of all nodes. */
+/** Merges the reports of the nodes where the game is connected, or all if there are none. */
 function merge (
   reports: readonly StoredReport[],
   players: readonly string[]

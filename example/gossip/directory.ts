@@ -1,29 +1,29 @@
 import { setTimeout as pause } from 'node:timers/promises'
-import { Agreement, isQuestion } from './barrier.ts'
-import { bytesOf, Entry, type StoredReport, type OnlineGame } from './directory-entry.ts'
+import { Barrier, isBarrierRequest } from './barrier.ts'
+import { bytesOf, DirectoryEntry, type StoredReport, type OnlineGame } from './directory-entry.ts'
 import type { NetworkOptions } from './network.ts'
 import { MAX_FRAME_BYTES } from './payloads.ts'
 import { topics } from './topics.ts'
-import { isReport, type Sighting, type Report } from './report.ts'
+import { isReport, type LocalStatus, type Report } from './report.ts'
 
-/** The most bytes of the player lists of all games, as JSON. */
+/** The maximum size of all player lists together, as JSON. */
 const MAX_PLAYERS_BYTES = 16 * 1024 * 1024
-/** Reports are repeated to a new node at this rate, so that a broker keeps up. */
+/** Throttles the reports that are republished for a new node, so that the broker keeps up. */
 const BYTES_PER_MS = 16 * 1024
 
 /**
- * The games that are online on any node.
+ * A replicated list of the games that are online on any node.
  *
- * Each node publishes a report about a game at each sign of life, and keeps the reports of all
- * nodes, also its own, for 60 s. Presence lists the nodes. The others repeat their reports for a
- * new node, and delete the reports of a dead node.
+ * A node publishes a report whenever one of its games is active. Every node keeps all reports,
+ * including its own, for 60 s. Presence tracks the nodes: when one joins, the others republish
+ * their reports, and when one leaves, they delete its reports.
  */
 export class Directory {
   readonly #network: NetworkOptions
   readonly #onGone: (game: string) => void
   readonly #node = crypto.randomUUID()
-  readonly #agreement: Agreement
-  readonly #entries = new Map<string, Entry>()
+  readonly #barrier: Barrier
+  readonly #entries = new Map<string, DirectoryEntry>()
   #playersBytes = 0
   #gaps = 0
 
@@ -32,19 +32,19 @@ export class Directory {
     this.#network = network
     this.#onGone = onGone
     const { websock } = network
-    this.#agreement = new Agreement(websock, this.#node)
+    this.#barrier = new Barrier(websock, this.#node)
     websock.subscribe(topics.directory, {
-      // Checked, because a report of another node may be invalid.
+      // Validated, because the message comes from another node.
       handleInfo: (info) => {
-        if (isReport.Check(info)) this.#take(info)
-        else if (isQuestion.Check(info)) this.#agreement.answer(info)
+        if (isReport.Check(info)) this.#apply(info)
+        else if (isBarrierRequest.Check(info)) this.#barrier.acknowledge(info)
       },
       handlePresence: ({ joins, leaves }) => {
         const joined = new Set(joins.map(({ key }) => key))
         for (const { key } of leaves) if (!joined.has(key)) this.#forgetNode(key)
-        if (joined.size > (joined.has(this.#node) ? 1 : 0)) void this.#repeat()
+        if (joined.size > (joined.has(this.#node) ? 1 : 0)) void this.#republish()
       },
-      // Another meta counts as a new join of this node, so the others repeat their reports.
+      // Reports may have been lost. A changed meta looks like a join, so the others republish.
       handleGap: () => websock.track(topics.directory, this.#node, ++this.#gaps)
     })
     void websock.subscriptionReady(topics.directory).then((isReady) => {
@@ -57,33 +57,35 @@ export class Directory {
   }
 
   /**
-   * Reports a sign of life of a game, with these players or the previous ones. When there is no
-   * room for the players it does nothing and returns false.
+   * Reports that a game is active, optionally with a new player list. Returns false and does
+   * nothing if that list is too large.
    */
-  see (sighting: Sighting, players?: readonly string[]): boolean {
-    const entry = this.#entries.get(sighting.game)
-    if (players !== undefined && !this.#hasRoom(players, entry)) return false
+  touch (status: LocalStatus, players?: readonly string[]): boolean {
+    const entry = this.#entries.get(status.game)
+    if (players !== undefined && !this.#fits(players, entry)) return false
     this.#publish({
-      ...sighting,
+      ...status,
       node: this.#node,
       ageMs: 0,
       players: [...players ?? entry?.players ?? []],
-      // After a game was offline its editions start again. They start at the clock, so above the
-      // older ones.
+      // Based on the clock, so that it still increases after the entry has been deleted.
       edition: players ? Math.max(Date.now(), (entry?.edition ?? 0) + 1) : entry?.edition ?? 0
     })
     return true
   }
 
-  /** Resolves when all nodes have what this node has reported. */
-  known (): Promise<void> { return this.#agreement.reached() }
+  /** Resolves when all nodes have this node's reports. */
+  replicated (): Promise<void> {
+    return this.#barrier.wait()
+  }
 
-  /** Reports the end of a socket, which is not a sign of life. */
-  leave (sighting: Sighting): void {
-    const own = this.#entries.get(sighting.game)?.reports.get(this.#node)
-    // Without a socket the game keeps its flags and channels while it is online.
+  /** Reports a closed connection. This does not count as activity. */
+  leave (status: LocalStatus): void {
+    const own = this.#entries.get(status.game)?.reports.get(this.#node)
     if (own === undefined) return
-    this.#publish({ ...this.#reportOf(own), ...(sighting.sockets > 0 ? sighting : { sockets: 0 }) })
+    // After its last connection, a game keeps its flags and channels until it goes offline.
+    const changes = status.sockets > 0 ? status : { sockets: 0 }
+    this.#publish({ ...this.#reportOf(own), ...changes })
   }
 
   #publish (report: Report): void {
@@ -94,28 +96,28 @@ export class Directory {
     return { ...report, ageMs: Math.max(0, this.#network.now() - seenAt) }
   }
 
-  #take (report: Report): void {
+  #apply (report: Report): void {
     const { games, onlineForMs, now } = this.#network
     if (games.find(report.game) === undefined) return
-    const entry = this.#entries.get(report.game) ?? new Entry()
+    const entry = this.#entries.get(report.game) ?? new DirectoryEntry()
     this.#entries.set(report.game, entry)
     clearTimeout(entry.reports.get(report.node)?.expiry)
     const leftMs = onlineForMs - report.ageMs
-    const known: StoredReport = {
+    const stored: StoredReport = {
       ...report,
       isOnline: leftMs > 0,
       seenAt: now() - report.ageMs,
-      expiry: setTimeout(() => this.#expire(known, entry), Math.max(leftMs, 1)).unref()
+      expiry: setTimeout(() => this.#expire(stored, entry), Math.max(leftMs, 1)).unref()
     }
-    entry.reports.set(report.node, known)
-    if (report.edition > entry.edition && this.#hasRoom(report.players, entry)) {
+    entry.reports.set(report.node, stored)
+    if (report.edition > entry.edition && this.#fits(report.players, entry)) {
       this.#playersBytes += entry.setPlayers(report.players, report.edition)
     }
     this.#update(report.game, entry)
   }
 
-  /** A game with sockets but without a sign of life is offline, but not gone. */
-  #expire (report: StoredReport, entry: Entry): void {
+  /** An inactive game goes offline, but its report stays while it has connections. */
+  #expire (report: StoredReport, entry: DirectoryEntry): void {
     report.isOnline = false
     if (report.sockets === 0) entry.reports.delete(report.node)
     this.#update(report.game, entry)
@@ -128,26 +130,27 @@ export class Directory {
     }
   }
 
-  #update (game: string, entry: Entry): void {
+  #update (game: string, entry: DirectoryEntry): void {
     const hadSockets = entry.sockets > 0
     this.#playersBytes += entry.update()
-    if (entry.sockets > 0) clearTimeout(entry.gone)
+    if (entry.sockets > 0) clearTimeout(entry.goneTimer)
     else if (hadSockets) {
-      entry.gone = setTimeout(() => {
+      entry.goneTimer = setTimeout(() => {
         if (entry.reports.size === 0) this.#entries.delete(game)
         this.#onGone(game)
       }, this.#network.onlineForMs).unref()
     }
   }
 
-  #hasRoom (players: readonly string[], { playersBytes } = new Entry()): boolean {
+  #fits (players: readonly string[], entry: DirectoryEntry | undefined): boolean {
+    const playersBytes = entry?.playersBytes ?? bytesOf([])
     const bytes = bytesOf(players)
     const sum = this.#playersBytes - playersBytes + bytes
     return bytes <= playersBytes || (bytes <= MAX_FRAME_BYTES && sum <= MAX_PLAYERS_BYTES)
   }
 
   /** Publishes all reports of this node again. */
-  async #repeat (): Promise<void> {
+  async #republish (): Promise<void> {
     let bytes = 0
     for (const { reports, playersBytes } of this.#entries.values()) {
       const own = reports.get(this.#node)

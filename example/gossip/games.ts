@@ -1,13 +1,13 @@
-// Section 8: the games that are online.
-import { answerForEach, fail } from './responses.ts'
+// The handler that lists the online games.
+import { respondForEachGame, fail } from './responses.ts'
 import type { KnownGame } from './known-games.ts'
-import type { Family } from './session.ts'
+import type { Handlers } from './session.ts'
 
-export const games: Family<'games/status'> = {
+export const games: Handlers<'games/status'> = {
   async 'games/status' (request, session, ws) {
     const { event, ref, payload } = request
     if (ref === undefined || ref === null) return
-    const answerFor = (game: KnownGame) => {
+    const responseFor = (game: KnownGame) => {
       const online = session.network.find(game.short_name)
       if (online === undefined) return undefined
       const { description, homepage_url: url, connections } = game
@@ -24,9 +24,9 @@ export const games: Family<'games/status'> = {
       }
       return { event, ref, status: 'success' as const, payload: status }
     }
-    if (payload?.game === undefined) return answerForEach(session, ws, answerFor)
+    if (payload?.game === undefined) return respondForEachGame(session, ws, responseFor)
     const game = session.network.games.find(payload.game)
-    const answer = game && answerFor(game)
-    return answer ? ws.push(answer) : fail('unknown game', request, session, ws)
+    const response = game && responseFor(game)
+    return response ? ws.push(response) : fail('unknown game', request, session, ws)
   }
 }

@@ -4,7 +4,7 @@ import { channels } from './channels.ts'
 import { games } from './games.ts'
 import { guard, handleInvalid } from './guard.ts'
 import { DEMO_GAMES, KnownGames, type KnownGame } from './known-games.ts'
-import { handleInfo, life } from './lifecycle.ts'
+import { handleInfo, lifecycle } from './lifecycle.ts'
 import { Network } from './network.ts'
 import { MAX_FRAME_BYTES } from './payloads.ts'
 import { players } from './players.ts'
@@ -17,22 +17,23 @@ import { watch } from './watch.ts'
 
 export interface GossipOptions {
   readonly games: readonly KnownGame[]
-  /** The time between two heartbeats. Default: 15 000. */
+  /** The heartbeat interval. Default: 15,000. */
   readonly heartbeatMs?: number
   /** The token for POST /gossip/restart. */
   readonly adminToken?: string | undefined
   /**
-   * A game is online for this time after its last sign of life, and gone this time after its last
-   * socket. Default: 60 000.
+   * How long a game stays online after its last activity, and how long after its last connection
+   * `games/disconnect` is sent. Default: 60,000.
    */
   readonly onlineForMs?: number
+  /** A monotonic clock in milliseconds, which tests can replace. */
   readonly now?: () => number
 }
 
-/** One day. A timer of Node allows 24 days. */
+/** One day, well within the 24 days that Node's timers allow. */
 const MAX_HEARTBEAT_MS = 86_400_000
 
-/** The network of games of gossip.haus and grapevine.haus. README.md says which file does what. */
+/** The cross-game chat protocol of gossip.haus and grapevine.haus. See README.md. */
 export const gossip: FastifyPluginAsyncTypebox<GossipOptions> = async (app, options) => {
   const { heartbeatMs = 15_000, onlineForMs = 60_000, now = () => performance.now() } = options
   if (!(heartbeatMs >= 1 && heartbeatMs <= MAX_HEARTBEAT_MS)) {
@@ -48,18 +49,18 @@ export const gossip: FastifyPluginAsyncTypebox<GossipOptions> = async (app, opti
     schema: {
       summary: 'Gossip: a network of games',
       description:
-        'The protocol of gossip.haus and grapevine.haus. A game sends `authenticate` first; ' +
-        'then it sends its players, talks on channels, sends tells, and answers each ' +
-        '`heartbeat`.\n\n' +
-        'An answer has the `ref` of its request, if it had one.',
+        'The protocol of gossip.haus and grapevine.haus. A game sends `authenticate` first. ' +
+        'It can then report its players, chat on channels and send private messages (tells), ' +
+        'and must answer each `heartbeat`.\n\n' +
+        'A response repeats the `ref` of its request.',
       tags: ['gossip'],
       websocket: { receive: RequestSchema, send: ToGameSchema, info: InfoSchema }
     },
     websocketOptions: {
       maxMessageBytes: MAX_FRAME_BYTES,
-      // The answers about all games wait for slow readers, but a single answer is never split.
+      // Status lists wait for slow clients, but each single response must fit into the buffer.
       maxBufferedBytes: 16 * MAX_FRAME_BYTES,
-      // The protocol has heartbeats of its own.
+      // The protocol has its own heartbeat.
       heartbeatIntervalMs: 0
     },
     websocketHandler: {
@@ -69,14 +70,16 @@ export const gossip: FastifyPluginAsyncTypebox<GossipOptions> = async (app, opti
         return ws.ok(new Session(network, ws.ref))
       },
       guard,
-      on: { event: { ...life, ...channels, ...players, ...tells, ...games, ...achievements } },
+      on: {
+        event: { ...lifecycle, ...channels, ...players, ...tells, ...games, ...achievements }
+      },
       handleInvalid,
       handleInfo,
       terminate: (_reason, session) => network.leave(session)
     }
   })
 
-  // For the page, which connects as one of them.
+  // The demo page connects as one of these games.
   app.get('/gossip/demo-games', async () => options.games === DEMO_GAMES ? DEMO_GAMES : [])
   await app.register(restart, { adminToken: options.adminToken })
   await app.register(watch, { network })

@@ -1,10 +1,10 @@
-// Sections 2, 3 and 10: the frames that are answered without a handler.
+// Rejects messages before they reach a handler: rate limits, authentication and malformed input.
 import type { InvalidMessage, Push, Stop } from 'fastify-websock'
 import { fail, TRY_AGAIN } from './responses.ts'
 import { isRequest, type ToGame } from './protocol.ts'
 import type { Session, Ws } from './session.ts'
 
-/** The nesting of lists and objects. JSON.parse accepts any depth, JSON.stringify does not. */
+/** A ref is echoed, and JSON.stringify cannot handle every depth that JSON.parse accepts. */
 const MAX_REF_DEPTH = 64
 
 const UNKNOWN: ToGame = { status: 'unknown' }
@@ -12,9 +12,7 @@ const UNAUTHENTICATED: ToGame = { status: 'failure', error: 'unauthenticated' }
 const TOO_MANY: ToGame = { status: 'failure', error: 'rate limit exceeded' }
 const FAR_TOO_MANY: ToGame = { status: 'failure', error: 'rate limit exceeded, goodbye' }
 
-/**
- * Called for each decodable frame. Returns the answer, or undefined when the handler may be called.
- */
+/** Runs for every decoded message. Returns a rejection, or undefined to call the handler. */
 export function guard (
   message: unknown,
   session: Session,
@@ -35,21 +33,21 @@ export function guard (
   }
 }
 
-/** Answers a frame that is not JSON or does not match the schema. */
+/** Responds to a message that is not JSON or does not match the schema. */
 export function handleInvalid (
   { kind, message }: InvalidMessage,
   session: Session,
   ws: Ws
 ): Push<Session> | Stop<Session> | undefined {
   if (kind !== 'mismatch') return ws.push(UNKNOWN)
-  const refused = guard(message, session, ws)
-  // A frame that passes the guard has an event.
-  if (refused !== undefined || !isRequest(message)) return refused
+  const rejection = guard(message, session, ws)
+  // `isRequest` only narrows the type: every message that passes the guard is a request.
+  if (rejection !== undefined || !isRequest(message)) return rejection
   const { event } = message
   if (event === 'heartbeat') {
     // An invalid heartbeat counts as a heartbeat, but does not change the players.
-    session.unanswered = 0
-    session.network.see(session)
+    session.missedHeartbeats = 0
+    session.network.touch(session)
   } else if (event === 'authenticate' && 'payload' in message && !('ref' in message)) {
     return ws.push({ event, status: 'failure', error: TRY_AGAIN })
   } else {

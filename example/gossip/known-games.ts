@@ -22,7 +22,7 @@ export type KnownGame = Static<typeof KnownGameSchema>
 
 const FileSchema = Type.Array(KnownGameSchema)
 
-/** The same games on each node, so that nodes without GOSSIP_GAMES form one network too. */
+/** The default games. Their credentials are fixed, so that all nodes agree on them. */
 export const DEMO_GAMES: readonly KnownGame[] = ['Ardent', 'Brume', 'Cinder'].map((name, i) => ({
   name: `${name} MUD`,
   short_name: name,
@@ -31,9 +31,7 @@ export const DEMO_GAMES: readonly KnownGame[] = ['Ardent', 'Brume', 'Cinder'].ma
   description: 'A game to try the network with.'
 }))
 
-/**
- * Reads the games of a JSON file. Throws for an invalid file, with its path and the place in it.
- */
+/** Reads games from a JSON file. Throws an error with the location of the first problem. */
 export function readGames (path: string): readonly KnownGame[] {
   let games: unknown
   try {
@@ -42,7 +40,7 @@ export function readGames (path: string): readonly KnownGame[] {
     throw new Error(`GOSSIP_GAMES: ${path} cannot be read: ${(cause as Error).message}`, { cause })
   }
   const errors = Errors(FileSchema, games)
-  // The next error names the key that is not allowed.
+  // For an unknown key, 'schema is false' is followed by an error that names the key.
   const error = errors.find(({ message }) => message !== 'schema is false') ?? errors[0]
   if (error !== undefined) {
     throw new Error(`GOSSIP_GAMES: ${path}${error.instancePath} ${error.message}`)
@@ -50,9 +48,9 @@ export function readGames (path: string): readonly KnownGame[] {
   return games as readonly KnownGame[]
 }
 
-/** Decodes UTF-8, with a byte order mark or without. */
+/** Decodes UTF-8, with or without a byte order mark. */
 function decode (bytes: Uint8Array): string {
-  // A byte order mark of UTF-16, or half of its first letter.
+  // Detects a UTF-16 byte order mark, or the zero byte of an ASCII character in UTF-16.
   if (bytes.subarray(0, 2).some((byte) => byte === 0 || byte >= 0xfe)) {
     throw new Error('it is UTF-16: save it as UTF-8')
   }
@@ -63,7 +61,7 @@ function decode (bytes: Uint8Array): string {
   }
 }
 
-/** The games that may join. Throws when two games have the same name or id. */
+/** The registered games. The constructor throws if two have the same name or id. */
 export class KnownGames {
   readonly #byShortName = new Map<string, KnownGame>()
   readonly #byLowerCase = new Map<string, KnownGame>()

@@ -1,9 +1,9 @@
-/** The number of overflows at which a client is closed. */
+/** A client is disconnected at this many rejected requests. */
 const MAX_OVERFLOWS = 10
 
 /**
- * A rate limit (section 10). It leaks for each whole second since the last request, so requests
- * less than a second apart leak nothing.
+ * The protocol's rate limiter. The bucket leaks once per whole second since the previous request,
+ * so it does not leak between requests that are less than a second apart.
  */
 export class LeakyBucket {
   readonly #size: number
@@ -17,7 +17,7 @@ export class LeakyBucket {
     this.#leakPerSecond = leakPerSecond
   }
 
-  /** Adds a request. */
+  /** Counts a request. `full` rejects it, and `abuse` also closes the connection. */
   take (nowMs: number): 'fits' | 'full' | 'abuse' {
     const leaked = this.#leakPerSecond * Math.floor((nowMs - this.#previousMs) / 1000)
     this.#level = Math.max(0, this.#level - leaked)

@@ -1,4 +1,4 @@
-// npm run load:gossip: a load test of the example server, with 2 000 games and 500 messages a
+// npm run load:gossip: a load test of the example server, with 2,000 games and 500 messages a
 // second. With `--nodes 2` two servers form one network, with the broker of REDIS_URL or NATS_URL.
 import { spawn, type ChildProcess } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
@@ -24,14 +24,14 @@ const {
 })
 const PLAYERS = 20
 const CHANNELS = 3
-/** Games on one channel. */
+/** The number of games per channel. */
 const LISTENERS = 30
 const BATCH_MS = 20
 
 const players = Array.from({ length: PLAYERS }, (_, i) => `Player ${i}`)
 
 class Load {
-  /** How often each message has arrived. */
+  /** How many games have received each message. */
   readonly arrived: number[] = []
   readonly sentAt: number[] = []
   readonly latencies: number[] = []
@@ -72,11 +72,12 @@ class Load {
   }
 
   async #join (url: string, known: KnownGame, game: number): Promise<void> {
-    const socket = this.#sockets[game] = new WebSocket(url)
+    const socket = new WebSocket(url)
+    this.#sockets[game] = socket
     await once(socket, 'open')
     const online = new Promise<void>((resolve) =>
       socket.on('message', (data: Buffer) =>
-        this.#hear(JSON.parse(data.toString()) as ToGame, socket, resolve)
+        this.#onMessage(JSON.parse(data.toString()) as ToGame, socket, resolve)
       )
     )
     socket.on('close', () => { this.closed++ })
@@ -92,7 +93,7 @@ class Load {
     await online
   }
 
-  #hear (message: ToGame, socket: WebSocket, online: () => void): void {
+  #onMessage (message: ToGame, socket: WebSocket, online: () => void): void {
     if ('error' in message) this.failed++
     if (!('event' in message)) return
     if (message.event === 'heartbeat') {
@@ -151,7 +152,7 @@ async function main (): Promise<void> {
   console.log(
     `${sent} messages in ${took.toFixed(1)} s, each to ${LISTENERS - 1} games: ${arrived()} of ` +
     `${wanted} arrived, ${load.arrived.filter((count) => count !== LISTENERS - 1).length} ` +
-    'messages not everywhere once'
+    'messages were lost or duplicated'
   )
   console.log(
     `${load.closed} sockets closed, ${load.failed} failures; from game to game p50 ${at(0.5)}, ` +
@@ -176,10 +177,10 @@ async function startServer (
     server.stdout.resume()
     return { server, url: `ws${address}/socket` }
   }
-  throw new Error('the server ended before it listened')
+  throw new Error('The server exited before it started listening')
 }
 
-/** A name of letters, because a channel may not contain digits. */
+/** Spells the number in letters, because a channel name may not contain digits. */
 function channelName (n: number): string {
   return `channel-${[...String(n)].map((digit) => 'abcdefghij'[Number(digit)]).join('')}`
 }

@@ -5,21 +5,21 @@ import { Directory } from './directory.ts'
 import type { OnlineGame } from './directory-entry.ts'
 import type { KnownGame, KnownGames } from './known-games.ts'
 import type { Session } from './session.ts'
-import type { Sighting } from './report.ts'
+import type { LocalStatus } from './report.ts'
 
 export interface NetworkOptions {
   readonly websock: Websock
   readonly games: KnownGames
   /**
-   * A game is online for this time after its last sign of life, and gone this time after its last
-   * socket.
+   * How long a game stays online after its last activity, and how long after its last connection
+   * `games/disconnect` is sent.
    */
   readonly onlineForMs: number
-  /** The time of a monotonic clock, in milliseconds. */
+  /** A monotonic clock in milliseconds. */
   readonly now: () => number
 }
 
-/** The state that the sockets of this node share. */
+/** The state that all connections of this node share. */
 export class Network {
   readonly games: KnownGames
   readonly now: () => number
@@ -31,7 +31,7 @@ export class Network {
   constructor (options: NetworkOptions) {
     this.games = options.games
     this.now = options.now
-    this.#directory = new Directory(options, (game) => this.#tellGone(game))
+    this.#directory = new Directory(options, (game) => this.#announceDisconnect(game))
   }
 
   /** Finds an online game. */
@@ -39,44 +39,45 @@ export class Network {
     return this.#directory.find(game)
   }
 
-  /**
-   * Adds a socket that has authenticated. False when there is no room for the players of its game.
-   */
+  /** Adds an authenticated connection. Returns false if its player list is too large. */
   enter (session: Session, game: KnownGame, players?: readonly string[]): boolean {
     const sessions = this.#sessions.get(game.short_name) ?? new Set()
     this.#sessions.set(game.short_name, sessions.add(session))
     session.game = game
-    const isIn = this.see(session, players)
-    if (!isIn) sessions.delete(session)
-    return isIn
+    const isAccepted = this.touch(session, players)
+    if (!isAccepted) sessions.delete(session)
+    return isAccepted
   }
 
   leave (session: Session): void {
     if (this.#sessions.get(session.game.short_name)?.delete(session) === true) {
-      this.#directory.leave(this.#sightingOf(session))
+      this.#directory.leave(this.#statusOf(session))
     }
   }
 
   /**
-   * Reports a sign of life: the game is online for another 60 s, with these players or the previous
-   * ones. When there is no room for the players it does nothing and returns false.
+   * Keeps the game online for another 60 s, optionally with a new player list. Returns false and
+   * does nothing if that list is too large.
    */
-  see (session: Session, players?: readonly string[]): boolean {
-    return this.#directory.see(
-      this.#sightingOf(session),
+  touch (session: Session, players?: readonly string[]): boolean {
+    return this.#directory.touch(
+      this.#statusOf(session),
       players?.filter((name) => name !== '')
     )
   }
 
-  /** Resolves when all nodes know what this node has seen. */
-  known (): Promise<void> { return this.#directory.known() }
+  /** Resolves when all nodes have the activity that this node has reported. */
+  replicated (): Promise<void> {
+    return this.#directory.replicated()
+  }
 
   /**
    * Resolves in a later turn of the event loop. Each caller gets its own turn, so that other
-   * sockets are served in between.
+   * connections are served in between.
    */
   nextTurn (): Promise<unknown> {
-    return (this.#turns = this.#turns.then(() => turn()))
+    this.#turns = this.#turns.then(() => turn())
+    return this.#turns
   }
 
   achievementsOf ({ short_name: game }: KnownGame): Map<string, Achievement> {
@@ -85,7 +86,7 @@ export class Network {
     return known
   }
 
-  #sightingOf ({ game: { short_name: game }, userAgent }: Session): Sighting {
+  #statusOf ({ game: { short_name: game }, userAgent }: Session): LocalStatus {
     const sessions = [...this.#sessions.get(game) ?? []]
     return {
       game,
@@ -96,9 +97,11 @@ export class Network {
     }
   }
 
-  #tellGone (game: string): void {
-    for (const { supports, ref } of [...this.#sessions.values()].flatMap((of) => [...of])) {
-      if (supports.has('games')) ref.post({ event: 'games/disconnect', payload: { game } })
+  #announceDisconnect (game: string): void {
+    for (const sessions of this.#sessions.values()) {
+      for (const { supports, ref } of sessions) {
+        if (supports.has('games')) ref.post({ event: 'games/disconnect', payload: { game } })
+      }
     }
   }
 }

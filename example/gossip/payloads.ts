@@ -1,8 +1,8 @@
 import { Type, type TSchema, type TSchemaOptions } from '@fastify/type-provider-typebox'
 
-/** A published message must fit into the payload of an engine. */
+/** Keeps every published message within the payload limit of the engines. */
 export const MAX_FRAME_BYTES = 256 * 1024
-/** The most channels of one socket. Each needs a subscription at the broker. */
+/** The maximum number of channels per connection. Each needs a subscription at the broker. */
 export const MAX_CHANNELS = 256
 
 const Text = Type.String()
@@ -13,7 +13,7 @@ const Nullable = <T extends TSchema>(schema: T, more: TSchemaOptions = {}) =>
 const Name = Type.String({ maxLength: 256 })
 export const Names = Type.Array(Text)
 
-// ── payloads from games. `title` and `examples` are for the AsyncAPI document.
+// Payloads from games. `title` and `examples` are for the AsyncAPI document.
 
 export const Credentials = Type.Object(
   {
@@ -47,19 +47,19 @@ export const Heartbeat = Type.Optional(Nullable(
 const channel = Type.Optional(Nullable(Text))
 export const Subscription = Type.Object(
   { channel },
-  { title: 'Start or stop listening to a channel', examples: [{ channel: 'gossip' }] }
+  { title: 'Subscribe to a channel, or unsubscribe', examples: [{ channel: 'gossip' }] }
 )
-export const Line = Type.Object(
+export const ChannelMessage = Type.Object(
   { channel, name: OptionalText, message: OptionalText },
-  { title: 'Talk on a channel', examples: [{ channel: 'gossip', name: 'Al', message: 'Hi' }] }
+  { title: 'Send a channel message', examples: [{ channel: 'gossip', name: 'Al', message: 'Hi' }] }
 )
 export const Player = Type.Object(
   { name: Name },
-  { title: 'A player comes or leaves', examples: [{ name: 'Al' }] }
+  { title: 'A player signs in or out', examples: [{ name: 'Al' }] }
 )
 export const ByGame = Type.Optional(Nullable(
   Type.Object({ game: OptionalText }),
-  { title: 'Ask for one game, or for all that are online', examples: [{}] }
+  { title: 'Query one game, or all online games', examples: [{}] }
 ))
 
 const tell = { from_name: Text, to_name: Text, message: Text }
@@ -71,7 +71,7 @@ export const Tell = Type.Object(
   },
   {
     additionalProperties: false,
-    title: 'Tell a player of another game something',
+    title: 'Send a private message to a player of another game',
     examples: [{
       from_name: 'Al',
       to_game: 'Brume',
@@ -81,7 +81,7 @@ export const Tell = Type.Object(
     }]
   }
 )
-/** Fields may be any JSON: the answer names the invalid ones. */
+/** The fields accept any JSON, because the handler reports invalid ones itself. */
 export const Attributes = Type.Optional(Nullable(
   Type.Object({
     key: Any,
@@ -94,16 +94,16 @@ export const Attributes = Type.Optional(Nullable(
   }),
   { title: 'Create, change or delete an achievement', examples: [{ title: 'First blood' }] }
 ))
-export const Anything = Type.Optional(Type.Unknown({ title: 'Ask for all achievements' }))
+export const Anything = Type.Optional(Type.Unknown({ title: 'List all achievements' }))
 
-// ── payloads to games
+// Payloads to games.
 
 export const Welcome = Type.Object({ unicode: Text, version: Text })
 export const Restart = Type.Object({ downtime: Type.Integer() })
 export const Talk = Type.Object({ channel: Text, game: Text, name: Text, message: Text })
 export const PlayerOfGame = Type.Object({ game: Text, name: Text })
 export const PlayersOfGame = Type.Object({ game: Text, players: Names })
-export const Told = Type.Object({ ...tell, from_game: Text, sent_at: Text })
+export const ReceivedTell = Type.Object({ ...tell, from_game: Text, sent_at: Text })
 export const OfGame = Type.Object({ game: Text })
 export const Link = Type.Union([
   Type.Object({ type: Type.Literal('web'), url: Text }),
@@ -135,6 +135,6 @@ export const Achievement = Type.Object({
 })
 const achievements = Type.Array(Achievement)
 export const Achievements = Type.Object({ total: Type.Integer(), achievements })
-export const Refused = Type.Object({ errors: Type.Record(Text, Names) })
-export const Changed = Type.Union([Achievement, Refused])
-export const Deleted = Type.Union([Type.Object({ key: Text }), Refused])
+export const Rejected = Type.Object({ errors: Type.Record(Text, Names) })
+export const Changed = Type.Union([Achievement, Rejected])
+export const Deleted = Type.Union([Type.Object({ key: Text }), Rejected])

@@ -11,36 +11,36 @@ import {
 import * as payload from './payloads.ts'
 
 /**
- * Every event of the protocol, in its order, with its payloads: `request` from a game, `answer` to
- * that request, and `news`, which the server sends without a request. The file named above an event
- * handles it.
+ * Every event of the protocol, with the schemas of its payloads: the `request` from a game, the
+ * `response` to it, and the `notification` that the server sends on its own. The comments name the
+ * files that handle the events.
  */
 export const PROTOCOL = {
-  // life.ts; `restart` begins in restart.ts
-  authenticate: { request: payload.Credentials, answer: payload.Welcome },
+  // lifecycle.ts; restart.ts publishes `restart`
+  authenticate: { request: payload.Credentials, response: payload.Welcome },
   heartbeat: { request: payload.Heartbeat },
-  restart: { news: payload.Restart },
+  restart: { notification: payload.Restart },
   // channels.ts
   'channels/subscribe': { request: payload.Subscription },
   'channels/unsubscribe': { request: payload.Subscription },
-  'channels/send': { request: payload.Line },
-  'channels/broadcast': { news: payload.Talk },
+  'channels/send': { request: payload.ChannelMessage },
+  'channels/broadcast': { notification: payload.Talk },
   // players.ts
-  'players/sign-in': { request: payload.Player, news: payload.PlayerOfGame },
-  'players/sign-out': { request: payload.Player, news: payload.PlayerOfGame },
-  'players/status': { request: payload.ByGame, answer: payload.PlayersOfGame },
+  'players/sign-in': { request: payload.Player, notification: payload.PlayerOfGame },
+  'players/sign-out': { request: payload.Player, notification: payload.PlayerOfGame },
+  'players/status': { request: payload.ByGame, response: payload.PlayersOfGame },
   // tells.ts
   'tells/send': { request: payload.Tell },
-  'tells/receive': { news: payload.Told },
-  // games.ts; `games/connect` begins in life.ts, `games/disconnect` in network.ts
-  'games/connect': { news: payload.OfGame },
-  'games/disconnect': { news: payload.OfGame },
-  'games/status': { request: payload.ByGame, answer: payload.GameStatus },
+  'tells/receive': { notification: payload.ReceivedTell },
+  // games.ts; lifecycle.ts publishes `games/connect`, and network.ts `games/disconnect`
+  'games/connect': { notification: payload.OfGame },
+  'games/disconnect': { notification: payload.OfGame },
+  'games/status': { request: payload.ByGame, response: payload.GameStatus },
   // achievements.ts
-  'achievements/sync': { request: payload.Anything, answer: payload.Achievements },
-  'achievements/create': { request: payload.Attributes, answer: payload.Changed },
-  'achievements/update': { request: payload.Attributes, answer: payload.Changed },
-  'achievements/delete': { request: payload.Attributes, answer: payload.Deleted }
+  'achievements/sync': { request: payload.Anything, response: payload.Achievements },
+  'achievements/create': { request: payload.Attributes, response: payload.Changed },
+  'achievements/update': { request: payload.Attributes, response: payload.Changed },
+  'achievements/delete': { request: payload.Attributes, response: payload.Deleted }
 }
 
 type Protocol = typeof PROTOCOL
@@ -56,20 +56,21 @@ export type Request<E extends RequestEvent = RequestEvent> = {
   [K in E]: Envelope<K, Protocol[K]['request']>
 }[E]
 
+type NotificationEvent = EventWith<'notification'>
 /**
- * A publication to the mailbox of each subscribed socket, on all nodes. The sockets of the game
- * `notTo` do not send it to their client.
+ * A notification, published as an info to every subscribed connection on all nodes. Connections of
+ * the game named in `notTo` do not forward it to their client.
  */
-export type News<E extends EventWith<'news'> = EventWith<'news'>> = {
-  [K in E]: { event: K, payload: Static<Protocol[K]['news']>, notTo?: string }
+export type Notification<E extends NotificationEvent = NotificationEvent> = {
+  [K in E]: { event: K, payload: Static<Protocol[K]['notification']>, notTo?: string }
 }[E]
 /** The info of the heartbeat interval. */
 export interface Tick { readonly event: 'tick' }
 
-type SentPayload<P> = P extends { answer: infer A extends TSchema }
+type SentPayload<P> = P extends { response: infer A extends TSchema }
   ? Static<A>
-  : P extends { news: infer N extends TSchema } ? Static<N> : never
-/** A message to a game. The answer to an unknown frame has neither `event` nor `ref`. */
+  : P extends { notification: infer N extends TSchema } ? Static<N> : never
+/** A message to a game. The response to an unknown message has neither `event` nor `ref`. */
 export type ToGame =
   | { status: 'unknown' | 'failure', error?: string }
   | {
@@ -82,11 +83,11 @@ export type ToGame =
     }
   }[keyof Protocol]
 
-// ── the same types as schemas
+// The schemas for the types above.
 
-interface Row { request?: TSchema, answer?: TSchema, news?: TSchema }
+interface Row { request?: TSchema, response?: TSchema, notification?: TSchema }
 const rows: Array<[string, Row]> = Object.entries(PROTOCOL)
-const Ref = Type.Optional(Type.Unknown({ description: 'Any JSON. The answer has the same value.' }))
+const Ref = Type.Optional(Type.Unknown({ description: 'Any JSON. The response echoes it.' }))
 const Status = Type.Union([
   Type.Literal('success'),
   Type.Literal('failure'),
@@ -103,21 +104,21 @@ export const RequestSchema = Type.Unsafe<Request>(Type.Union(rows.flatMap(([even
   )
 })))
 
-export const InfoSchema = Type.Unsafe<News | Tick>(Type.Union([
+export const InfoSchema = Type.Unsafe<Notification | Tick>(Type.Union([
   Type.Object({ event: Type.Literal('tick') }),
-  ...rows.flatMap(([event, { news: payload }]) =>
+  ...rows.flatMap(([event, { notification: payload }]) =>
     payload ? Type.Object({ event: Type.Literal(event), payload, notTo: Text }) : [])
 ]))
 
 export const ToGameSchema = Type.Unsafe<ToGame>(Type.Union([
-  ...rows.map(([event, { answer, news, request }]) => Type.Object({
+  ...rows.map(([event, { response, notification, request }]) => Type.Object({
     event: Type.Literal(event),
     ref: Ref,
     status: Type.Optional(Status),
     error: Text,
-    payload: Type.Optional(answer ?? news ?? Type.Never())
-  }, { title: request ? 'The answer' : 'Sent without a request' })),
-  Type.Object({ status: Status, error: Text }, { title: 'The answer to an unknown frame' })
+    payload: Type.Optional(response ?? notification ?? Type.Never())
+  }, { title: request ? 'A response' : 'A notification' })),
+  Type.Object({ status: Status, error: Text }, { title: 'The response to an unknown message' })
 ]))
 
 export function isRequest (message: unknown): message is { event: RequestEvent, ref?: unknown } {

@@ -3,11 +3,11 @@ import { isSameSecret } from './secret.ts'
 import { topics } from './topics.ts'
 
 export interface RestartOptions {
-  /** Undefined or empty: the route answers 404. */
+  /** Without a token, the route responds with 404. */
   readonly adminToken: string | undefined
 }
 
-/** The operator's route to announce a restart and its duration in seconds (section 4). */
+/** Lets an operator announce a restart, with the expected downtime in seconds. */
 export const restart: FastifyPluginAsyncTypebox<RestartOptions> = async (app, { adminToken }) => {
   const downtime = Type.Integer({ minimum: 0, maximum: 86_400, default: 15 })
   app.post('/gossip/restart', {

@@ -2,17 +2,17 @@ import type { CallbackResult, WebsocketContext } from 'fastify-websock'
 import type { KnownGame } from './known-games.ts'
 import { LeakyBucket } from './leaky-bucket.ts'
 import type { Network } from './network.ts'
-import type { News, Request, RequestEvent, Tick, ToGame } from './protocol.ts'
+import type { Notification, Request, RequestEvent, Tick, ToGame } from './protocol.ts'
 
-export type Ws = WebsocketContext<ToGame, News | Tick, Session>
+export type Ws = WebsocketContext<ToGame, Notification | Tick, Session>
 export type Result = CallbackResult<Session>
 
-/** The handlers of some events. They are spread into the route's `on`. */
-export type Family<E extends RequestEvent> = {
+/** The handlers for a group of events, to be spread into the route's `on` table. */
+export type Handlers<E extends RequestEvent> = {
   readonly [K in E]: (request: Request<K>, session: Session, ws: Ws) => Result
 }
 
-/** The game of a socket that has not authenticated: without name and credentials. */
+/** The placeholder game of a connection that has not authenticated yet. */
 const NO_GAME: KnownGame = { name: '', short_name: '', client_id: '', client_secret: '' }
 
 /** The state of a connection. */
@@ -26,14 +26,14 @@ export class Session {
     unsubscribe: new LeakyBucket(5, 1)
   }
 
-  /** The number of heartbeats without an answer. */
-  unanswered = 0
-  // The fields below are set when the socket has authenticated.
+  /** The number of consecutive heartbeats that the client has not answered. */
+  missedHeartbeats = 0
+  // Authentication sets the fields below.
   game = NO_GAME
   supports: ReadonlySet<string> = new Set()
   readonly channels = new Set<string>()
   userAgent = ''
-  /** Until this time each request is answered. */
+  /** Until this time, requests without a `ref` get a response too. */
   debugUntilMs = 0
 
   constructor (network: Network, ref: Ws['ref']) {

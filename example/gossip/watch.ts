@@ -5,11 +5,11 @@ import type { Network } from './network.ts'
 import { Names, Talk as OnChannel } from './payloads.ts'
 import { topics } from './topics.ts'
 
-const LOOK_EVERY_MS = 1000
+const REFRESH_INTERVAL_MS = 1000
 
 const TalkSchema = Type.Object(
   { event: Type.Literal('talk'), ...OnChannel.properties, at: Type.Integer() },
-  { title: 'A player talks on a channel' }
+  { title: 'A message on a channel' }
 )
 export type Talk = Static<typeof TalkSchema>
 const Game = Type.Object({
@@ -29,9 +29,9 @@ const ToPageSchema = Type.Union([
 ])
 type ToPage = Static<typeof ToPageSchema>
 
-const InfoSchema = Type.Union([TalkSchema, Type.Object({ event: Type.Literal('look') })])
+const InfoSchema = Type.Union([TalkSchema, Type.Object({ event: Type.Literal('refresh') })])
 
-/** The endpoint of the page at /gossip: the online games, and the talk on all channels. */
+/** The endpoint of the page at /gossip: the online games, and the chat on all channels. */
 export const watch: FastifyPluginAsyncTypebox<{ network: Network }> = async (app, { network }) => {
   app.get('/ws/gossip', {
     schema: {
@@ -39,22 +39,22 @@ export const watch: FastifyPluginAsyncTypebox<{ network: Network }> = async (app
       tags: ['gossip'],
       websocket: { receive: Type.Never(), send: ToPageSchema, info: InfoSchema }
     },
-    // The first message contains all games, and takes long on a slow line.
+    // The first message contains all games, which takes a while on a slow network.
     websocketOptions: { slowPeer: 'wait' },
     websocketHandler: {
       init (_args, ws) {
         ws.subscribe(topics.pages)
-        ws.postInterval({ event: 'look' }, LOOK_EVERY_MS)
+        ws.postInterval({ event: 'refresh' }, REFRESH_INTERVAL_MS)
         const shown: Shown = new Map()
-        return ws.push(look(shown, network, network.games), shown)
+        return ws.push(diff(shown, network, network.games), shown)
       },
-      // Never called, because no message matches the schema: a page that sends is closed with 1008.
+      // Never called: every message fails the schema, and closes the connection with 1008.
       handleIn () {},
       handleInfo (info, shown, ws) {
-        if (info.event === 'look') return ws.push(look(shown, network, network.games))
-        // A new game is shown before its talk.
+        if (info.event === 'refresh') return ws.push(diff(shown, network, network.games))
+        // A new game must appear before its first chat message.
         const game = network.games.find(info.game)
-        return ws.push([...look(shown, network, game === undefined ? [] : [game]), info])
+        return ws.push([...diff(shown, network, game === undefined ? [] : [game]), info])
       }
     }
   })
@@ -63,9 +63,9 @@ export const watch: FastifyPluginAsyncTypebox<{ network: Network }> = async (app
 /** The games that a page shows. */
 type Shown = Map<string, OnlineGame>
 
-/** The changes of these games since the last message to the page. */
-function look (shown: Shown, network: Network, games: Iterable<KnownGame>): ToPage[] {
-  const came: Array<Static<typeof Game>> = []
+/** Returns the messages that bring the page up to date for these games, and updates `shown`. */
+function diff (shown: Shown, network: Network, games: Iterable<KnownGame>): ToPage[] {
+  const changed: Array<Static<typeof Game>> = []
   const gone: string[] = []
   for (const { short_name: game, name, display, display_players: showsPlayers } of games) {
     const online = display === false ? undefined : network.find(game)
@@ -76,7 +76,7 @@ function look (shown: Shown, network: Network, games: Iterable<KnownGame>): ToPa
       continue
     }
     shown.set(game, online)
-    came.push({
+    changed.push({
       game,
       display_name: name,
       user_agent: online.userAgent,
@@ -85,7 +85,7 @@ function look (shown: Shown, network: Network, games: Iterable<KnownGame>): ToPa
     })
   }
   return [
-    ...(came.length > 0 ? [{ event: 'online' as const, games: came }] : []),
+    ...(changed.length > 0 ? [{ event: 'online' as const, games: changed }] : []),
     ...(gone.length > 0 ? [{ event: 'offline' as const, games: gone }] : [])
   ]
 }

@@ -1,20 +1,24 @@
 import { append, build, buildTime, open } from './page.js'
 
-const [messages, waiting, here, textField, cutButton] =
-  ['messages', 'waiting', 'here', 'text', 'cut'].map((id) => document.getElementById(id))
-// The server knows what was said for a day, and the client gives up after an hour.
-const PATIENCE_MS = 3_600_000
+// Well within the day for which the server remembers refs.
+const RETRY_TIMEOUT_MS = 3_600_000
+
+const messages = document.querySelector('#messages')
+const pending = document.querySelector('#waiting')
+const textField = document.querySelector('#text')
+const offlineButton = document.querySelector('#cut')
+
 const query = new URLSearchParams(location.search)
 const room = query.get('room')?.trim() || 'lobby'
 const me = query.get('nick')?.trim()
-// The names in the room.
+// The users who are online.
 const names = new Set()
-// Where this client stood when it connected; empty at its first connection.
+// The position that the current connection resumed from. Empty on the first connection.
 let since = ''
 
 const handlers = {
   said ({ from, text, at, ref }) {
-    // When the server has lost its history, it may send what is shown here.
+    // After `recovered: false`, the server may replay messages that the page already shows.
     const id = `said ${from} ${ref ?? `${at} ${text}`}`
     if (document.getElementById(id)) return
     const entry = buildMessage(from, buildTime(at), text)
@@ -23,19 +27,20 @@ const handlers = {
   },
   joined ({ nick, at }) {
     names.add(nick)
-    showHere()
-    note(build('bdi', '', nick), ' joined ', buildTime(at))
+    showOnlineUsers()
+    const isOwnReconnect = nick === me && since !== ''
+    if (!isOwnReconnect) note(build('bdi', '', nick), ' joined ', buildTime(at))
   },
   left ({ nick, at }) {
     names.delete(nick)
-    showHere()
+    showOnlineUsers()
     note(build('bdi', '', nick), ' left ', buildTime(at))
   },
   here ({ nicks, recovered }) {
-    if (recovered === false && since !== '') note('older messages are missing here')
+    if (recovered === false && since !== '') note('some messages are missing here')
     names.clear()
     for (const nick of nicks) names.add(nick)
-    showHere()
+    showOnlineUsers()
   }
 }
 
@@ -47,7 +52,7 @@ function join () {
   const client = open((position) => {
     since = position
     return `${path}&since=${since}`
-  }, { WebSocket: createNetwork(() => client.wake()) })
+  }, { WebSocket: createSwitchableSocket(() => client.wake()) })
   for (const [event, handler] of Object.entries(handlers)) client.on(event, handler)
   const say = createOutbox(client)
   document.querySelector('#say').addEventListener('submit', (event) => {
@@ -56,24 +61,26 @@ function join () {
     textField.value = ''
     textField.focus()
   })
-  textField.value = query.get('text')
+  // `maxlength` does not apply to a value that a script sets.
+  textField.value = query.get('text')?.slice(0, textField.maxLength) ?? ''
   document.querySelector('#title').textContent = me
-  document.querySelector('#talk').hidden = cutButton.hidden = false
+  document.querySelector('#talk').hidden = false
+  offlineButton.hidden = false
 }
 
-/** A WebSocket class whose network the button cuts and brings back. */
-function createNetwork (back) {
-  let isCut = false
+/** Returns a WebSocket class that the button takes offline, to simulate a network failure. */
+function createSwitchableSocket (onOnline) {
+  let isOffline = false
   let socket
-  cutButton.addEventListener('click', () => {
-    isCut = !isCut
-    cutButton.textContent = isCut ? 'Reconnect' : 'Cut network'
-    if (isCut) socket?.close()
-    else back()
+  offlineButton.addEventListener('click', () => {
+    isOffline = !isOffline
+    offlineButton.textContent = isOffline ? 'Reconnect' : 'Go offline'
+    if (isOffline) socket?.close()
+    else onOnline()
   })
   return class extends WebSocket {
     constructor (...args) {
-      if (isCut) throw new Error('the network is cut')
+      if (isOffline) throw new Error('offline')
       super(...args)
       socket = this
     }
@@ -81,30 +88,31 @@ function createNetwork (back) {
 }
 
 /**
- * Returns a function that says a text. Until the server has answered, the text is shown as on its
- * way and kept in `sessionStorage`: a reloaded page says it again, with the same `ref`, by which
- * the server knows what it has.
+ * Returns a function that sends a message. Until the server acknowledges it, the message is shown
+ * as pending and stored in `sessionStorage`, per room and user. A reloaded page resends it with the
+ * same `ref`, so the server can deduplicate it.
  */
 function createOutbox (client) {
   const key = JSON.stringify([room, me])
   const texts = new Map(JSON.parse(sessionStorage.getItem(key) ?? '[]'))
   const save = () => sessionStorage.setItem(key, JSON.stringify([...texts]))
   const deliver = async (text, ref) => {
-    const state = build('span', 'time', 'on its way')
+    const state = build('span', 'time', 'sending …')
     const entry = buildMessage(me, state, text)
-    waiting.append(entry)
+    pending.append(entry)
     try {
-      await client.request({ event: 'say', text, ref }, { retry: true, timeoutMs: PATIENCE_MS })
+      const options = { retry: true, timeoutMs: RETRY_TIMEOUT_MS }
+      await client.request({ event: 'say', text, ref }, options)
       entry.remove()
       texts.delete(ref)
       save()
     } catch {
-      state.textContent = 'not confirmed: reload the page to repeat it'
+      state.textContent = 'not confirmed: reload the page to retry'
     }
   }
   for (const [ref, text] of texts) deliver(text, ref)
   return (text) => {
-    // Nobody else can guess it, and use it up.
+    // Random, because the room sees every ref, and a predictable one could be used up by others.
     const ref = crypto.getRandomValues(new Uint32Array(4)).join('-')
     texts.set(ref, text)
     save()
@@ -113,7 +121,7 @@ function createOutbox (client) {
 }
 
 function buildMessage (from, state, text) {
-  // <bdi>: a name written from right to left must not turn the line around it.
+  // <bdi> keeps a right-to-left name from reordering the text around it.
   const words = build('p', 'text', text)
   words.dir = 'auto'
   const entry = build('li', 'message', build('bdi', 'nick', from), ' ', state, words)
@@ -125,6 +133,7 @@ function note (...content) {
   append(messages, build('li', 'note', ...content))
 }
 
-function showHere () {
-  here.textContent = [...names].sort((a, b) => a.localeCompare(b)).join(', ')
+function showOnlineUsers () {
+  const sorted = [...names].sort((a, b) => a.localeCompare(b))
+  document.querySelector('#here').textContent = sorted.join(', ')
 }

@@ -1,7 +1,7 @@
 import { connect } from './client.js'
 import { buildUrl } from './page.js'
 
-/** A client of the game network: it authenticates, answers heartbeats, and sends its players. */
+/** A minimal Gossip client. It authenticates, answers heartbeats and reports its players. */
 export function createDemoGame ({ client_id: id, client_secret: secret }) {
   const players = new Set()
   const client = connect(buildUrl('/socket'), { ping: true })
@@ -22,11 +22,11 @@ export function createDemoGame ({ client_id: id, client_secret: secret }) {
   })
 
   return {
-    /** Resolves when the server has confirmed. Rejects with its error. */
+    /** Resolves when the server has confirmed the message, or rejects with its error. */
     async say (name, channel, message) {
       check(await authentication.passed)
       const isNew = !players.has(name)
-      // Added first, because an answer to a heartbeat meanwhile contains all players.
+      // Added before the sign-in, because a heartbeat in between replaces the whole list.
       players.add(name)
       if (isNew) await ask('players/sign-in', { name })
       await ask('channels/subscribe', { channel })
@@ -43,6 +43,7 @@ function check ({ status, error }) {
   if (status !== 'success') throw new Error(error)
 }
 
+/** A promise that resolves with the value passed to `open`. */
 function createGate () {
   const gate = { isOpen: false }
   gate.passed = new Promise((resolve) => {

@@ -17,7 +17,7 @@ client.on('offline', ({ games: gone }) => {
 client.on('talk', ({ channel, game, name, message, at }) => {
   const words = build('p', 'text', message)
   words.dir = 'auto'
-  // <bdi>: a name written from right to left must not turn the line around it.
+  // <bdi> keeps a right-to-left name from reordering the text around it.
   const speaker =
     build('span', 'nick', build('bdi', '', name || 'somebody'), '@', build('bdi', '', game))
   const tag = build('span', 'tag', channel)
@@ -25,12 +25,12 @@ client.on('talk', ({ channel, game, name, message, at }) => {
   append(document.querySelector('#talk'), entry)
 })
 client.subscribe(({ status }) => {
-  // The server sends the online games again.
+  // The server sends the full list again after a reconnect.
   if (status !== 'open') games.clear()
   showGames()
 })
 
-// The demo games of the server, whose credentials are public. None when the server has other games.
+// The demo games have public credentials. The list is empty if the server has its own games.
 const demoGames = await (await fetch('/gossip/demo-games')).json()
 const speak = document.querySelector('#speak')
 const outcome = document.querySelector('#outcome')

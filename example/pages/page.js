@@ -1,18 +1,20 @@
-// What the pages share.
+// Helpers that all pages share.
 import { connect } from './client.js'
 
-const WORDS = { open: 'connected', waiting: 'no connection', closed: 'closed' }
+const LABELS = { open: 'connected', waiting: 'offline' }
 
 /**
- * Connects to a route of this server. `path` is called with the position of the newest message. A
- * dead network is noticed within 4 s, and `#state` says so with these words.
+ * Connects to a route of this server, and shows the connection status in `#state`. `path` is called
+ * with the position of the newest message. The short ping times detect a dead network within 4 s.
  */
-export function open (path, options, words = WORDS) {
+export function open (path, options, labels = LABELS) {
   const client = connect(({ position }) => buildUrl(path(position)), {
     ping: { intervalMs: 2000, timeoutMs: 2000 }, maxWaitMs: 3000, ...options
   })
-  client.subscribe(({ status, reason }) =>
-    showState(status, (status === 'closed' && reason) || (words[status] ?? words.waiting)))
+  client.subscribe(({ status, reason }) => {
+    if (status === 'closed') showState(status, reason || 'closed')
+    else showState(status, labels[status] ?? labels.waiting)
+  })
   return client
 }
 
@@ -21,13 +23,13 @@ export function buildUrl (path) {
   return new URL(path, location.origin.replace('http', 'ws')).href
 }
 
-export function showState (state, words) {
+export function showState (state, label) {
   const line = document.querySelector('#state')
   line.dataset.state = state
-  line.textContent = words
+  line.textContent = label
 }
 
-/** Builds an element with texts, which are never parsed as HTML, and other elements. */
+/** Builds an element from child elements and strings. Strings are never parsed as HTML. */
 export function build (tag, className, ...content) {
   const element = document.createElement(tag)
   element.className = className
@@ -35,14 +37,14 @@ export function build (tag, className, ...content) {
   return element
 }
 
-/** Builds a `<time>`. `at`: milliseconds since 1970. */
+/** Builds a `<time>` element for a Unix time in milliseconds. */
 export function buildTime (at, format = { timeStyle: 'short' }) {
   const time = build('time', 'time', new Intl.DateTimeFormat(undefined, format).format(at))
   time.dateTime = new Date(at).toISOString()
   return time
 }
 
-/** Appends to a list, which keeps its last 500 entries. */
+/** Appends to a list, and keeps only its last 500 entries. */
 export function append (list, entry) {
   list.append(entry)
   if (list.childElementCount > 500) list.firstElementChild.remove()

@@ -10,7 +10,7 @@ import { connect, connectAndSend, refused, type Client } from '../helpers/client
 import { startExample } from '../helpers/example.ts'
 import { startPostgres } from '../helpers/postgres.ts'
 
-/** The server of tests that do not stop it. */
+/** Shared by the tests that do not stop their server. */
 const example = startExample(t)
 
 void t.test('the connection timer sends the path and whole seconds', async (t) => {
@@ -20,7 +20,7 @@ void t.test('the connection timer sends the path and whole seconds', async (t) =
   const asking = await connect(t, server.ws(path))
   const waiting = await connect(t, server.ws(`${path}?everyMs=510`))
 
-  /** Expects a text with the seconds of at least `leastMs`. A busy machine may take longer. */
+  /** Expects a message that reports at least `leastMs`. A busy machine may report more. */
   const expectSeconds = async (client: Client, start: string, leastMs: number): Promise<void> => {
     const text = String(await client.next())
     const seconds = Number(text.slice(start.length + 1, -'s.'.length))
@@ -44,7 +44,7 @@ void t.test('the connection timer sends the path and whole seconds', async (t) =
   }
 })
 
-void t.test('the connection timer takes whole milliseconds from 50 to 3 600 000', async (t) => {
+void t.test('the connection timer accepts integer intervals from 50 to 3,600,000 ms', async (t) => {
   const server = await example
   for (const everyMs of [
     '49', '3600001', '-1', '0', '99.5', 'soon', '', '1e9', '100&everyMs=200'
@@ -77,7 +77,7 @@ void t.test('the echo returns each message unchanged', async (t) => {
       t.ok(Buffer.from(echoed as string).equals(Buffer.from(message as string)))
     }
     client.send(Buffer.alloc(16 * 1024 * 1024 + 1))
-    t.equal((await client.closed).code, 1009, 'a message of one more byte is refused')
+    t.equal((await client.closed).code, 1009, 'one more byte is too large')
   }
 })
 
@@ -96,14 +96,14 @@ void t.test('the chat sends messages, joins and leaves to everybody in the room'
   bob.send({ event: 'say', text: '<b>hi</b>' })
   t.match(await ann.nextJson(), { event: 'said', from: 'bob', text: '<b>hi</b>', at: Number })
   t.match(
-    await bob.nextJson(), { event: 'said', from: 'bob', text: '<b>hi</b>' }, 'the speaker too'
+    await bob.nextJson(), { event: 'said', from: 'bob', text: '<b>hi</b>' }, 'echoed to Bob'
   )
   const second = await connect(t, server.ws('/ws/chat/lobby?nick=bob'))
   t.strictSame(await second.nextJson(), { event: 'here', nicks: ['ann', 'bob'] })
   second.close()
   await second.closed
   bob.send({ event: 'say', text: 'still here' })
-  t.match(await ann.nextJson(), { text: 'still here' }, 'another tab came and went silently')
+  t.match(await ann.nextJson(), { text: 'still here' }, 'a second tab is not announced')
   bob.socket.terminate()
   t.match(await ann.nextJson(), { event: 'left', nick: 'bob' })
   elsewhere.send({ event: 'say', text: 'alone' })
@@ -112,7 +112,7 @@ void t.test('the chat sends messages, joins and leaves to everybody in the room'
   )
 })
 
-void t.test('the chat refuses nicks and messages that do not match its schemas', async (t) => {
+void t.test('the chat rejects nicks and messages that do not match its schemas', async (t) => {
   const server = await example
   t.equal((await refused(server.ws('/ws/chat/lobby'))).status, 400, 'no nick')
   t.equal((await refused(server.ws(`/ws/chat/lobby?nick=${'n'.repeat(33)}`))).status, 400)
@@ -131,7 +131,7 @@ const openNodes = (start: (t: Test) => Promise<NodeJS.ProcessEnv>) => async (t: 
     stdio: ['ignore', 'pipe', 'inherit']
   })
   const exited = once(child, 'exit')
-  // Its two nodes end with it only at SIGTERM.
+  // SIGTERM, because the parent cannot forward SIGKILL to its two nodes.
   t.teardown(() => child.kill())
   const urls: string[] = []
   for await (const line of createInterface({ input: child.stdout })) {
@@ -150,7 +150,7 @@ for (const [name, program, open] of [
     ({ NATS_URL: `nats://127.0.0.1:${(await startNats(t)).port}` }))],
   ['over PostgreSQL', 'postgres', openNodes(async (t) =>
     ({ POSTGRES_URL: (await startPostgres(t)).url }))],
-  // The connections go to the processes by turns.
+  // The cluster module distributes connections round-robin.
   ['on one port', 'node', async (t: Test) => {
     const { ws, stop } = await startExample(t, 0, { WORKERS: '2' })
     return { urls: [ws(''), ws('')], stop }

@@ -53,7 +53,7 @@ const tell = (client: Client, from: string, to: Game, player: string): Promise<a
     message: 'psst'
   })
 
-void t.test('a game that moves to another node has the flags of its socket there', async (t) => {
+void t.test('a game that moves to another node has only its new flags', async (t) => {
   const { network, here, there, games: [ann, bob] } = await startPair(t)
   const client = await joinAs(t, here.url, ann, { ...ALL, players: ['Al'] })
   const before = await joinAs(t, here.url, bob, { ...ALL, players: ['Bo'] })
@@ -99,7 +99,7 @@ void t.test('a subscription is confirmed when the broker has confirmed it', asyn
   const cid = await connectAndSend(t, here.url, authentication(games[2], { channels: ['two'] }))
   t.match(await talk('one'), SUCCESS)
   await network.settle()
-  t.strictSame([ann, cid].map(({ received }) => received.length), [2, 0], 'neither has been answered')
+  t.strictSame([ann, cid].map(({ received }) => received.length), [2, 0], 'no response yet')
   t.match(await ask(talker, 'players/status', { game: 'Cid' }), { error: /missing support/ })
   release()
   t.match(await ann.nextJson(), { event: 'channels/subscribe', ref: 1, ...SUCCESS })
@@ -142,7 +142,7 @@ void t.test('a subscription that the broker does not confirm fails after 5 s', a
   await expectNoMessage(ann)
 })
 
-void t.test('35 games with lists of 243 KB on one node end no socket, and no page', async (t) => {
+void t.test('35 player lists of 243 KB do not disconnect any game or page', async (t) => {
   const all = Array.from({ length: 37 }, (_, i) => makeGame(`G${i}`))
   const { network, here, there } = await startPair(t, { games: all })
   const clients: Client[] = []
@@ -169,7 +169,7 @@ void t.test('35 games with lists of 243 KB on one node end no socket, and no pag
   t.ok(clients.every(({ socket }) => socket.readyState === socket.OPEN))
 })
 
-void t.test('a list beyond the room for lists fails, and other games keep theirs', async (t) => {
+void t.test('rejects a player list above the total limit, and keeps the other lists', async (t) => {
   const games = Array.from({ length: 90 }, (_, i) => makeGame(`G${i}`))
   const server = await startGossip(t, { games, ...HOURS })
   const clients: Client[] = []
@@ -187,14 +187,14 @@ void t.test('a list beyond the room for lists fails, and other games keep theirs
   const asking = await joinAs(t, server.url, games[89]!, { supports: ['channels', 'players'] })
   t.match(await ask(asking, 'players/status', { game }), { error: 'unknown game' }, 'never online')
 
-  // It authenticates with fewer players, and keeps them when there is no room for more.
+  // It authenticates with fewer players, and keeps them when more would exceed the limit.
   const back = await joinAs(t, server.url, refused, { ...ALL, players: ['Al', 'Bo'] })
   for (const round of [1, 2]) {
     back.send({ event: 'heartbeat', payload: { players: LONG_LIST } })
     const { payload } = await ask(asking, 'players/status', { game })
     t.strictSame(payload, { game, players: ['Al', 'Bo'] }, `${round}`)
   }
-  // Fills the rest of the room, name by name.
+  // Uses up the remaining capacity, one name at a time.
   answer = undefined
   for (let i = 0; answer?.status !== 'failure' && i < 1000; i++) {
     server.pass(1000)
@@ -206,7 +206,7 @@ void t.test('a list beyond the room for lists fails, and other games keep theirs
   t.ok([...clients, back].every(({ socket }) => socket.readyState === socket.OPEN))
 })
 
-void t.test('a node that starts later or was cut off gets all games and lists', async (t) => {
+void t.test('a new or reconnected node receives all games and player lists', async (t) => {
   const games = [makeGame('Ann'), makeGame('Bob'), makeGame('Cid')] as const
   const broker = new MemoryNetwork()
   const engines = [broker.createEngine(), broker.createEngine()] as const
@@ -217,7 +217,7 @@ void t.test('a node that starts later or was cut off gets all games and lists', 
   const askUntil = async (game: string, is: (players: string[]) => boolean): Promise<void> => {
     const deadline = performance.now() + 20_000
     for (;;) {
-      // So that the questions stay below the frame limit.
+      // Keeps the requests below the rate limit.
       there.pass(1000)
       const answer = await ask(asking, 'players/status', { game })
       if (is(answer.payload?.players ?? [])) return
@@ -283,8 +283,8 @@ void t.test('the players of a game on two nodes stay when one of the nodes has d
   }
 })
 
-void t.test('who has signed in can be told something from any node', async (t) => {
-  // The publications to an engine need 20 ms.
+void t.test('a confirmed sign-in lets any node send a tell to the player', async (t) => {
+  // Delays each publication by 20 ms.
   const { games, here, there } = await startPair(t, {}, (engine) => {
     const start = engine.start.bind(engine)
     return Object.assign(engine, {

@@ -45,16 +45,16 @@ void t.test('without GOSSIP_GAMES three demo games are printed, and work', async
   }
 })
 
-void t.test('the load test finds each message at each game', async (t) => {
+void t.test('the load test delivers every message', async (t) => {
   const load = join(SERVER, '../gossip/load.js')
   const options = ['--games', '30', '--perSecond', '50', '--seconds', '1']
   const { stdout } = await promisify(execFile)(process.execPath, [load, ...options], {
     env: { PATH: process.env['PATH'] }
   })
-  t.match(stdout, ' 1450 of 1450 arrived, 0 messages not everywhere once')
+  t.match(stdout, ' 1450 of 1450 arrived, 0 messages were lost or duplicated')
 })
 
-void t.test('the error of an invalid file of games names the place in the file', async (t) => {
+void t.test('the error for an invalid games file has the location of the problem', async (t) => {
   const path = writeGames(t, [])
   const good = makeGame('Ann')
   const text = JSON.stringify([makeGame('Müller')])
@@ -93,7 +93,7 @@ void t.test('the error of an invalid file of games names the place in the file',
   t.match(errors, /^GOSSIP_GAMES: [^\n]+none\.json cannot be read: ENOENT[^\n]+\n$/, 'one line')
 })
 
-void t.test('GOSSIP_HEARTBEAT_MS that is not a number is refused at start', async (t) => {
+void t.test('GOSSIP_HEARTBEAT_MS that is not a number fails at startup', async (t) => {
   const { code, errors } = await run(t, { GOSSIP_HEARTBEAT_MS: 'soon' })
   t.equal(code, 1)
   t.match(errors, /^GOSSIP_HEARTBEAT_MS is a number of milliseconds/)
@@ -124,7 +124,7 @@ void t.test('GOSSIP_GAMES, GOSSIP_HEARTBEAT_MS and GOSSIP_ADMIN_TOKEN are used',
   t.match(await stranger.nextJson(), { event: 'restart', payload: { downtime: Number } })
 })
 
-void t.test('POST /gossip/restart announces a restart, 5 s sooner or later', async (t) => {
+void t.test('POST /gossip/restart announces the downtime with up to 5 s of jitter', async (t) => {
   const server = await startGossip(t, { adminToken: 'secret word' })
   const restart = (query: string, authorization?: string) =>
     fetch(server.http(`/gossip/restart${query}`), {

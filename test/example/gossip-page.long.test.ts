@@ -48,7 +48,7 @@ void t.test('the page shows the games', options, async (t) => {
   t.strictSame(problems, [])
 })
 
-void t.test('a visitor of the page can talk', options, async (t) => {
+void t.test('a visitor can send messages as a demo game', options, async (t) => {
   const server = await startExample(t)
   const { page, problems } = await openPage(t, server.http('/gossip'))
   await page.waitForSelector('#state[data-state=open]')
@@ -72,7 +72,7 @@ void t.test('a visitor of the page can talk', options, async (t) => {
   await page.fill('#text', 'nowhere')
   await page.click('#send')
   await page.waitForSelector('#outcome >> text=Could not subscribe to "all"')
-  t.equal(await page.inputValue('#text'), 'nowhere', 'a text that was refused stays in the form')
+  t.equal(await page.inputValue('#text'), 'nowhere', 'a rejected message stays in the form')
   t.strictSame(problems, [])
 })
 
@@ -98,7 +98,7 @@ void t.test('a page gets a game before its first message', async (t) => {
   }
 })
 
-void t.test('a page gets nothing hidden, and is closed with 1008 when it sends', async (t) => {
+void t.test('a page receives no hidden data, and is closed with 1008 if it sends', async (t) => {
   const server = await startGossip(t, { games: GAMES })
   for (const game of [GAMES[2]!, GAMES[3]!, GAMES[0]!]) {
     await joinAs(t, server.url, game, { players: ['Al'] })

@@ -4,7 +4,7 @@ import { authentication, joinAs, makeGame, startGossip } from '../helpers/gossip
 import { connectRaw, handshake, text, type RawClient } from '../helpers/raw.ts'
 
 const ONLINE = 1000
-/** Of the ping-pongs of another socket while 100 requests are answered. */
+/** How many pings another connection must complete while the server handles 100 requests. */
 const MIN_PONGS = 30
 const PLAYERS = Array.from({ length: 20 }, (_, i) => `Player ${i}`)
 const FLAGS = { supports: ['channels', 'players', 'games'] }

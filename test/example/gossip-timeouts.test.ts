@@ -8,40 +8,44 @@ const BEAT_MS = 15_000
 const HEARTBEAT = { event: 'heartbeat' }
 const ALL = { supports: ['channels', 'players', 'tells', 'games'] }
 
-const beat: Step = ['time', '+', BEAT_MS]
+const beat: Step = ['time', 'advances', BEAT_MS]
 const beats = (count: number): Step[] =>
-  times(count, beat, ['A', '<', HEARTBEAT], ['A', '>', HEARTBEAT], ['A', 'silent'])
-const almost: Step[] = [['time', '+', BEAT_MS - 1], ['A', 'silent'], ['time', '+', 1]]
+  times(count, beat, ['A', 'receives', HEARTBEAT], ['A', 'sends', HEARTBEAT], ['A', 'getsNothing'])
+const almost: Step[] = [['time', 'advances', BEAT_MS - 1], ['A', 'getsNothing'],
+  ['time', 'advances', 1]]
 
 const HEARTBEATS: Table = {
   'a game that answers no heartbeat is closed with 4001 after 45 s': [{ A: {} },
-    ...times(2, ...almost, ['A', '<', HEARTBEAT]), ...almost, ['A', 'closed', 4001]
+    ...times(2, ...almost, ['A', 'receives', HEARTBEAT]), ...almost, ['A', 'isClosed', 4001]
   ],
   'a game that answers each heartbeat stays, also with invalid answers': [{ A: {} },
     ...each([
       {}, { payload: {} }, { payload: null }, { payload: { players: [''] } }, { payload: 'text' },
       { payload: { players: 5 } }, { ref: 1 }, {}
     ], (answer) =>
-      [['A', '>', { ...HEARTBEAT, ...answer }], ['A', 'silent'], beat, ['A', '<', HEARTBEAT]])
+      [['A', 'sends', { ...HEARTBEAT, ...answer }], ['A', 'getsNothing'], beat,
+        ['A', 'receives', HEARTBEAT]])
   ],
   'a socket that does not authenticate is closed with 4001 after 60 s': [{ A: null },
-    ...times(3, beat, ['A', 'silent']), beat, ['A', 'closed', 4001]
+    ...times(3, beat, ['A', 'getsNothing']), beat, ['A', 'isClosed', 4001]
   ],
   'heartbeat intervals before the authentication count as unanswered': [{ A: null, B: null },
-    ...times(2, beat, ['A B', 'silent']), ...enters('A', { supports: ['channels'] }),
+    ...times(2, beat, ['A B', 'getsNothing']), ...enters('A', { supports: ['channels'] }),
     // The third heartbeat without an answer.
-    ...enters('B'), ['B', '>', HEARTBEAT], ['B', 'silent'],
-    beat, ['A', 'closed', 4001], ['B', '<', HEARTBEAT]
+    ...enters('B'), ['B', 'sends', HEARTBEAT], ['B', 'getsNothing'],
+    beat, ['A', 'isClosed', 4001], ['B', 'receives', HEARTBEAT]
   ],
-  'a game is online for 60 s after a sign of life, and for 60 s after its last socket': [
+  'a game is online for 60 s after its last activity, and for 60 s after its last socket': [
     { A: ALL, B: { players: ['Bo'] }, B2: {} },
-    ...beats(1), ['time', '+', 1], ['B B2', 'leaves'], ['time', '+', BEAT_MS - 1],
-    ['A', '<', HEARTBEAT], ['A', '>', HEARTBEAT], ...beats(1),
-    ['time', '+', BEAT_MS - 1], has('A', '@B', ['Bo']), ['time', '+', 1], ['A', '<', HEARTBEAT],
-    ['A', '>', HEARTBEAT], ['A', 'players/status', { game: '@B' }, 'unknown game'],
+    ...beats(1), ['time', 'advances', 1], ['B B2', 'disconnects'],
+    ['time', 'advances', BEAT_MS - 1],
+    ['A', 'receives', HEARTBEAT], ['A', 'sends', HEARTBEAT], ...beats(1),
+    ['time', 'advances', BEAT_MS - 1], has('A', '@B', ['Bo']), ['time', 'advances', 1],
+    ['A', 'receives', HEARTBEAT],
+    ['A', 'sends', HEARTBEAT], ['A', 'players/status', { game: '@B' }, 'unknown game'],
     ['A', 'tells/send', tell, 'game offline'],
-    ...beats(1), ['time', '+', 1], ['A', 'hears', 'games/disconnect', { game: '@B' }],
-    ['B', 'comes', {}], ['A', 'hears', 'games/connect', { game: '@B' }], has('A', '@B', [])
+    ...beats(1), ['time', 'advances', 1], ['A', 'isNotified', 'games/disconnect', { game: '@B' }],
+    ['B', 'connects', {}], ['A', 'isNotified', 'games/connect', { game: '@B' }], has('A', '@B', [])
   ]
 }
 
@@ -59,11 +63,12 @@ const SIGNS: ReadonlyArray<
   [{ event: 'games/status' }]
 ]
 
-const SIGNS_OF_LIFE: Table = Object.fromEntries(SIGNS.map(([message, players]) => [
-  `${message.event} is ${players === undefined ? 'no' : 'a'} sign of life`, [
+const ACTIVITY: Table = Object.fromEntries(SIGNS.map(([message, players]) => [
+  `${message.event} ${players === undefined ? 'does not count' : 'counts'} as activity`, [
     { A: ALL, B: { ...ALL, channels: ['testing'], players: ['Bo'] } },
-    ['time', '+', 40_000], ['A', '>', HEARTBEAT], ['B', '>', message], ['B A', 'skips'],
-    ['time', '+', 40_000],
+    ['time', 'advances', 40_000], ['A', 'sends', HEARTBEAT], ['B', 'sends', message],
+    ['B A', 'discards'],
+    ['time', 'advances', 40_000],
     ...players === undefined
       ? [
           ['A', 'players/status', { game: '@B' }, 'unknown game'],
@@ -78,4 +83,4 @@ void t.test('with heartbeats every 15 s', (t) =>
   playTables(t, { HEARTBEATS }, ONE_NODE, { timersByHand: true }))
 
 void t.test('without heartbeats', (t) =>
-  playTables(t, { SIGNS_OF_LIFE }, ONE_NODE, { timersByHand: true, heartbeatMs: 3_600_000 }))
+  playTables(t, { ACTIVITY }, ONE_NODE, { timersByHand: true, heartbeatMs: 3_600_000 }))

@@ -129,7 +129,7 @@ void t.test('rejects a message that is too long, and delivers the next one', asy
   t.equal(room.joins.length, 1, 'the connection stayed open')
 })
 
-void t.test('shows no message twice when a room is left and joined after a reconnect', async (t) => {
+void t.test('shows no duplicates when a room is left and rejoined after a reconnect', async (t) => {
   const server = await start(t)
   const proxy = await startProxy(t, server.port)
   const ann = openClient(t, urlOf(proxy, 'ann'))

@@ -25,14 +25,14 @@ async function say (page: Page, ...said: string[]): Promise<void> {
 const textsOf = (page: Page, list: string): Promise<string[]> =>
   page.locator(`${list} .text`).allTextContents()
 
-/** Resolves when a page shows the last of these texts, and asserts that it shows no others. */
+/** Waits for the last of these messages, and asserts that the page shows exactly these. */
 async function shows (t: Test, page: Page, ...all: string[]): Promise<void> {
   await page.waitForSelector(`#messages .text >> text="${all.at(-1)}"`)
   await page.waitForSelector('#waiting:empty', { state: 'attached' })
   t.strictSame(await textsOf(page, '#messages'), all)
 }
 
-void t.test('the start page: Bob is cut, and misses nothing', { skip }, async (t) => {
+void t.test('the start page replays what Bob missed while he was offline', { skip }, async (t) => {
   const { page, problems } = await openPage(t, (await example()).http('/'))
   const [ann, bob] = ['Ann', 'Bob'].map((name) => page.frameLocator(`iframe[title^=${name}]`)) as
     [FrameLocator, FrameLocator]
@@ -40,7 +40,7 @@ void t.test('the start page: Bob is cut, and misses nothing', { skip }, async (t
     bob.locator(`${list} .text`).allTextContents()
   for (const frame of [ann, bob]) await frame.locator('#state[data-state=open]').waitFor()
   await bob.locator('#cut').click()
-  await bob.locator('#state >> text="no connection"').waitFor()
+  await bob.locator('#state >> text="offline"').waitFor()
   await ann.locator('#send').click()
   await bob.locator('#send').click()
   await ann.locator('#messages >> text="Bob, are you there?"').waitFor()
@@ -58,12 +58,12 @@ void t.test('the start page: Bob is cut, and misses nothing', { skip }, async (t
   }
 })
 
-void t.test('a page says within seconds that its network is dead', { skip }, async (t) => {
+void t.test('each page reports a dead network within seconds', { skip }, async (t) => {
   const proxy = await startProxy(t, (await example()).port)
   const at = `http://127.0.0.1:${proxy.port}`
   for (const [path, words] of [
-    ['/chat?nick=ann', 'no connection'], ['/connection-timer', 'no connection'],
-    ['/gossip', 'no connection'], ['/answer', 'no connection: the rest comes later']
+    ['/chat?nick=ann', 'offline'], ['/connection-timer', 'offline'],
+    ['/gossip', 'offline'], ['/answer', 'offline: the rest follows after reconnecting']
   ] as const) {
     const { page } = await openPage(t, at + path)
     if (path === '/answer') {
@@ -80,7 +80,7 @@ void t.test('a page says within seconds that its network is dead', { skip }, asy
   }
 })
 
-void t.test('the timer page asks, is alerted, and comes back after a restart of the server', {
+void t.test('the timer page shows responses and alerts, also after a server restart', {
   skip
 }, async (t) => {
   let server = await startExample(t)
@@ -118,7 +118,7 @@ void t.test('each page fits a phone, and its heading comes first', { skip }, asy
   }
 })
 
-void t.test('the chat page keeps its field and the last message in view', { skip }, async (t) => {
+void t.test('the chat page keeps its input and the last message in view', { skip }, async (t) => {
   const { page, problems } = await openPage(t, (await example()).http('/chat'))
   await page.setViewportSize(PHONE)
   await page.fill('[name=nick]', 'vic')
@@ -134,7 +134,7 @@ void t.test('the chat page keeps its field and the last message in view', { skip
   t.strictSame(problems, [])
 })
 
-void t.test('the chat page misses nothing in a cut, or says that it did', { skip }, async (t) => {
+void t.test('the chat page recovers missed messages, or reports the loss', { skip }, async (t) => {
   const server = await example()
   const proxy = await startProxy(t, server.port)
   const bob = await connect(t, server.ws('/ws/chat/kept?nick=bob'))
@@ -147,26 +147,26 @@ void t.test('the chat page misses nothing in a cut, or says that it did', { skip
   const { page } = await openPage(t, `http://127.0.0.1:${proxy.port}/chat?room=kept&nick=ann`)
   const shown = (first: number): Promise<void> =>
     shows(t, page, ...Array.from({ length: said - first + 1 }, (_, n) => `${first + n}`))
-  const sayInCut = async (count: number): Promise<void> => {
+  const sendWhileOffline = async (count: number): Promise<void> => {
     proxy.disconnect()
     await bobSays(count)
     proxy.reconnect()
   }
   const isMissing = (): Promise<number> => page.locator('#messages >> text=/missing/').count()
   await shown(1)
-  await sayInCut(5)
+  await sendWhileOffline(5)
   await shown(1)
   await page.reload()
   await shown(1)
   t.equal(await isMissing(), 0)
-  await sayInCut(51)
+  await sendWhileOffline(51)
   await page.waitForSelector(`#messages .text >> text="${said}"`)
   t.equal(await isMissing(), 1)
   await page.reload()
   await shown(said - 49)
 })
 
-void t.test('what the chat page says arrives once, through cuts and reloads', {
+void t.test('the chat page delivers each message once across disconnects and reloads', {
   skip
 }, async (t) => {
   const server = await example()
@@ -177,7 +177,7 @@ void t.test('what the chat page says arrives once, through cuts and reloads', {
   proxy.isMute = true
   await say(page, '1')
   while (!String(await bob.next()).includes('"text":"1"'));
-  t.strictSame(await textsOf(page, '#waiting'), ['1'], 'it has arrived, and its answer has not')
+  t.strictSame(await textsOf(page, '#waiting'), ['1'], 'delivered, but not acknowledged')
   proxy.isMute = false
   proxy.cut()
   await page.reload()
@@ -192,7 +192,7 @@ void t.test('what the chat page says arrives once, through cuts and reloads', {
   await shows(t, page, '1', '2', '3')
 })
 
-void t.test('a chat page whose Redis forgets all has each line once', {
+void t.test('the chat page shows each message once after Redis has lost its data', {
   skip: skip || skipWithout('redis-server')
 }, async (t) => {
   const redis = await startRedis(t)
@@ -210,7 +210,7 @@ void t.test('a chat page whose Redis forgets all has each line once', {
   await shows(t, page, '1', '2', '3')
 })
 
-void t.test('each page links to the code behind it', { skip }, async (t) => {
+void t.test('each page links to its source code', { skip }, async (t) => {
   const server = await example()
   for (const [path, name] of [
     ['/connection-timer', 'connection-timer.ts'], ['/chat', 'chat.ts'], ['/answer', 'answer.ts'],
@@ -229,7 +229,7 @@ void t.test('each page links to the code behind it', { skip }, async (t) => {
   }
 })
 
-void t.test('two browsers chat, and markup stays text', { skip }, async (t) => {
+void t.test('the chat page shows HTML in a message as text', { skip }, async (t) => {
   const server = await example()
   const open = (nick: string) => openPage(t, server.http(`/chat?room=markup&nick=${nick}`))
   const [ann, bob] = [await open('ann'), await open('bob')]

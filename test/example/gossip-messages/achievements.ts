@@ -32,9 +32,9 @@ export const ACHIEVEMENTS: Table = {
   ],
   'a request without a ref has no effect, and one with the ref null fails': [{ A: achieve },
     ...each(EVENTS, (event) => [
-      ['A', '>', { event, payload: { title: 'T' } }], ['A', 'silent'],
+      ['A', 'sends', { event, payload: { title: 'T' } }], ['A', 'getsNothing'],
       [
-        'A', '>', { event, ref: null, payload: { title: 'T' } },
+        'A', 'sends', { event, ref: null, payload: { title: 'T' } },
         { event, ref: null, status: 'failure', error: 'an error occurred, try again' }
       ]
     ]),
@@ -85,7 +85,7 @@ export const ACHIEVEMENTS: Table = {
   ],
   'achievements/create fails when the game has 500 achievements, also without points': [
     { A: achieve },
-    ...times(500, creates({ title: 'T' }), ['time', '+', 1000]),
+    ...times(500, creates({ title: 'T' }), ['time', 'advances', 1000]),
     ['A', 'achievements/create', { title: 'T' }, noPoints]
   ],
   'achievements/update keeps the key and the fields that it does not contain': [
@@ -114,7 +114,7 @@ export const ACHIEVEMENTS: Table = {
     { A: achieve },
     ...titled('LBKAJCIDHEGF').map((payload) => creates(payload)),
     ['A', 'achievements/sync', undefined, listed(12, ...titled('ABCDEFGHIJ'))],
-    ['A', '<', { event: 'achievements/sync', ref: 1, ...listed(12, ...titled('KL')) }],
-    ['A', 'silent']
+    ['A', 'receives', { event: 'achievements/sync', ref: 1, ...listed(12, ...titled('KL')) }],
+    ['A', 'getsNothing']
   ]
 }

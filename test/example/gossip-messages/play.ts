@@ -8,24 +8,32 @@ import {
 import { GossipNetwork, type NetworkKind } from '../../helpers/gossip-network.ts'
 
 /**
- * A step of a script. `who` are the names of one or more clients, with spaces between them. `what`
- * is the event of a request with the payload `value`: `answer` is then its error, or the fields of
- * its answer, or undefined for a success. Or `what` is one of these:
- * `>` sends `value`, a text unchanged and bytes as a binary frame, and expects `answer` if given;
- * `<` expects `value` as the next message; `hears` expects the event `value` with the payload
- * `answer` and a ref of the server; `silent` asserts that no message came, and `skips` takes those
- * that came; `closed` waits for the close code `value`; `+` advances the clock of the servers by
- * `value` ms; `comes` connects a client and authenticates it with the payload `value`, if that is
- * not null; `ping`, `pong` and `leaves` have no value.
+ * One step of a table row. `who` names one or more clients, separated by spaces.
+ *
+ * If `what` is a Gossip event, the client sends that request with `value` as its payload.
+ * `answer` is then the expected error, the expected fields, or undefined for a plain success.
  */
 export type Step = readonly [who: string, what: string, value?: unknown, answer?: unknown]
 
+// Otherwise, `what` is one of these actions:
+//
+// connects     Connects, and authenticates with the payload `value` unless that is null.
+// disconnects  Closes the connection.
+// sends        Sends `value`, and expects `answer` if given. Strings and bytes are sent unencoded.
+// receives     Expects `value` as the next message.
+// isNotified   Expects the event `value` with the payload `answer` and a generated ref.
+// getsNothing  Asserts that no message has arrived.
+// discards     Discards the messages that have arrived.
+// isClosed     Expects the close code `value`.
+// ping, pong   Sends that control frame.
+// advances     Advances the servers' clock by `value` milliseconds.
+
 /**
- * The sockets of a script, each with the payload of its authentication. null: connected, not
- * authenticated. The second socket of the game A is `A2`.
+ * The clients of a row, each with its `authenticate` payload, or null to stay unauthenticated.
+ * `A2` is the second connection of game A.
  */
 type Cast = Readonly<Record<string, object | null>>
-/** Scripts by their names. */
+/** Test cases by title. */
 export type Table = Readonly<Record<string, readonly [cast: Cast, ...steps: Step[]]>>
 
 export const joins = (who: string, channel: string | null, error?: string): Step =>
@@ -69,7 +77,7 @@ export async function playTables (
     await t.test(title, async (t) => {
       for (const [name, [cast, ...steps]] of Object.entries(rows)) {
         const row = next++
-        // The games of the last row are offline then.
+        // Takes the previous row's games offline.
         if (options.timersByHand === true) network.pass(120_000)
         await t.test(name, (t) => new Script(t, network, row).play(cast, steps))
       }
@@ -81,17 +89,19 @@ const FRESH = '(fresh)'
 const PLACEHOLDER = /@([A-Z])(?:\.(lower|id|secret|ID|SECRET))?/g
 const UUID = /^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/
 
-/** The same as steps of one client that sends or expects one message. */
+/** Expands a step into steps in which one client sends or expects one message. */
 export function simplify ([names, what, value, answer]: Step): Step[] {
   return names.split(' ').flatMap((who): Step[] => {
-    if (what === 'hears') return [[who, '<', { event: value, ref: FRESH, payload: answer }]]
+    if (what === 'isNotified') return [[who, 'receives',
+      { event: value, ref: FRESH, payload: answer }]]
     if (!what.includes('/')) {
-      return [[who, what, value], ...answer === undefined ? [] : [[who, '<', answer] as const]]
+      return [[who, what, value],
+        ...answer === undefined ? [] : [[who, 'receives', answer] as const]]
     }
     const result = typeof answer === 'string' ? { status: 'failure', error: answer } : answer
     return [
-      [who, '>', { event: what, ref: 1, payload: value }],
-      [who, '<', { event: what, ref: 1, ...result ?? { status: 'success' } }]
+      [who, 'sends', { event: what, ref: 1, payload: value }],
+      [who, 'receives', { event: what, ref: 1, ...result ?? { status: 'success' } }]
     ]
   })
 }
@@ -104,19 +114,19 @@ class Script {
   constructor (readonly t: Test, readonly network: GossipNetwork, readonly row: number) {}
 
   async play (cast: Cast, steps: readonly Step[]): Promise<void> {
-    for (const [who, payload] of Object.entries(cast)) await this.#do([who, 'comes', payload])
-    // The first clients got messages about the others.
-    for (const who of Object.keys(cast)) await this.#do([who, 'skips'])
+    for (const [who, payload] of Object.entries(cast)) await this.#do([who, 'connects', payload])
+    // The earlier clients were notified of the later ones.
+    for (const who of Object.keys(cast)) await this.#do([who, 'discards'])
     for (const step of steps.flatMap(simplify)) await this.#do(step)
-    for (const who of this.#clients.keys()) await this.#do([who, 'leaves'])
+    for (const who of this.#clients.keys()) await this.#do([who, 'disconnects'])
     // One assertion for all: tap takes a millisecond for each.
     this.t.pass(`${this.#equal} messages as expected`)
   }
 
   async #do ([who, what, value]: Step): Promise<unknown> {
     const { nodes } = this.network
-    if (what === '+') return this.network.pass(value as number)
-    if (what === 'comes') {
+    if (what === 'advances') return this.network.pass(value as number)
+    if (what === 'connects') {
       const node = nodes[(this.row + this.#clients.size) % nodes.length]
       this.#clients.set(who, await connect(this.t, node!.url))
     }
@@ -124,28 +134,29 @@ class Script {
     // Waits for the publications of earlier steps, so that an answer comes after them.
     if (this.#clients.size > 1) await this.network.settle()
     switch (what) {
-      case 'comes':
+      case 'connects':
         if (value === null) return
         client.send(authentication(this.#gameOf(who), value as object))
         while ((await client.nextJson<any>()).event !== 'heartbeat');
         return this.network.settle()
-      case 'skips':
+      case 'discards':
         client.send('{')
         while (await client.next() !== UNKNOWN);
         return
-      case '>':
+      case 'sends':
         return client.send(
           value instanceof Uint8Array ? value : this.#fill(value).replaceAll('@key', this.#key)
         )
-      case '<': return this.#compare(await client.nextJson(), value, `${who} < ${String(value)}`)
-      case 'silent': return expectNoMessage(client)
+      case 'receives': return this.#compare(await client.nextJson(), value,
+        `${who} < ${String(value)}`)
+      case 'getsNothing': return expectNoMessage(client)
       case 'ping': {
         const pong = new Promise((resolve) => { client.socket.once('pong', resolve) })
         client.socket.ping('body')
         return this.t.equal(String(await pong), 'body')
       }
       case 'pong': return client.socket.pong('unasked')
-      case 'leaves': {
+      case 'disconnects': {
         client.close()
         await client.closed
         this.#clients.delete(who)
@@ -153,7 +164,8 @@ class Script {
         while (count() > this.#clients.size) await turn()
         return
       }
-      case 'closed': return this.t.strictSame(await client.closed, { code: value, reason: 'goodbye' })
+      case 'isClosed':
+        return this.t.strictSame(await client.closed, { code: value, reason: 'goodbye' })
       default: throw new Error(`no step is named ${what}`)
     }
   }

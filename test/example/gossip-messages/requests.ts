@@ -7,7 +7,7 @@ const talk = (game: string, name = '', message = '') => ({ channel: 'gossip', ga
 const says = (who: string, message: string, more: object = {}): Step =>
   [who, 'channels/send', { channel: 'gossip', message, ...more }]
 const hears = (who: string, game: string, message: string, name = ''): Step =>
-  [who, 'hears', 'channels/broadcast', talk(game, name, message)]
+  [who, 'isNotified', 'channels/broadcast', talk(game, name, message)]
 const nameOf = (n: number) => `ch-${`${n}`.replace(/\d/g, (digit) => 'abcdefghij'[+digit]!)}`
 
 /** Section 5 of the protocol. */
@@ -20,34 +20,37 @@ export const CHANNELS: Table = {
     joins('A2', null, 'Could not subscribe to ""')
   ],
   'channel names are case-sensitive': [{ A: { channels: ['Gossip'] }, B: GOSSIP },
-    says('B', 'm'), ['A', 'silent'], joins('A', 'gossip'), says('B', 'n'), hears('A', '@B', 'n')
+    says('B', 'm'), ['A', 'getsNothing'], joins('A', 'gossip'), says('B', 'n'),
+    hears('A', '@B', 'n')
   ],
   'a request without a channel is confirmed': [{ A: {} },
     ['A', 'channels/subscribe', {}], ['A', 'channels/unsubscribe', {}], ['A', 'channels/send', {}]
   ],
   'a second subscription to a channel is confirmed, and each message still arrives once': [
     { A: GOSSIP, B: GOSSIP },
-    joins('A', 'gossip'), says('B', 'm'), hears('A', '@B', 'm'), ['A', 'silent']
+    joins('A', 'gossip'), says('B', 'm'), hears('A', '@B', 'm'), ['A', 'getsNothing']
   ],
   'channels/unsubscribe ends the messages, and is confirmed when there is no subscription': [
     { A: GOSSIP, B: GOSSIP },
-    quits('A', 'gossip'), quits('A', 'gossip'), quits('A', null), says('B', 'm'), ['A', 'silent']
+    quits('A', 'gossip'), quits('A', 'gossip'), quits('A', null), says('B', 'm'),
+    ['A', 'getsNothing']
   ],
   'channels/send reaches all subscribed sockets, except those of the sending game': [
     { A: GOSSIP, A2: GOSSIP, B: GOSSIP, B2: GOSSIP, C: {}, D: null },
-    says('A', 'hi', { name: 'Al', id: 5 }), hears('B B2', '@A', 'hi', 'Al'), ['A A2 B C', 'silent']
+    says('A', 'hi', { name: 'Al', id: 5 }), hears('B B2', '@A', 'hi', 'Al'),
+    ['A A2 B C', 'getsNothing']
   ],
   'channels/send to a channel without a subscription is confirmed, and reaches nobody': [
     { A: {}, B: GOSSIP },
-    says('A', 'm'), says('A', 'm', { channel: null }), ['B', 'silent']
+    says('A', 'm'), says('A', 'm', { channel: null }), ['B', 'getsNothing']
   ],
-  'a missing name or message is sent as an empty text, and tags are removed from both': [
+  'a missing name or message is sent as an empty string, and tags are removed from both': [
     { A: GOSSIP, B: GOSSIP },
     ['B', 'channels/send', { channel: 'gossip' }], hears('A', '@B', ''),
     says('B', "<send 'x'>1 < 2 >3<> a<b", { name: '<b>B</b>' }), hears('A', '@B', '1 3 a<b', 'B'),
     says('B', ` ${'é'.repeat(20_000)}\n`), hears('A', '@B', ` ${'é'.repeat(20_000)}\n`)
   ],
-  'unclosed tags are kept, also 200 000 of them': [{ A: GOSSIP, B: GOSSIP },
+  'unclosed tags are kept, also 200,000 of them': [{ A: GOSSIP, B: GOSSIP },
     ...each([
       ['<'.repeat(200_000), '<'.repeat(200_000)],
       [`<b>b</b>${'<'.repeat(200_000)}`, `b${'<'.repeat(200_000)}`],
@@ -62,10 +65,11 @@ export const CHANNELS: Table = {
   'confirmations have the order of the requests, and broadcasts the order of their sender': [
     { A: GOSSIP, B: GOSSIP },
     ...each([1, 2, 3, 4], (ref) => [
-      ['B', '>', { event: 'channels/send', ref, payload: { channel: 'gossip', message: `${ref}` } }]
+      ['B', 'sends',
+        { event: 'channels/send', ref, payload: { channel: 'gossip', message: `${ref}` } }]
     ]),
     ...each([1, 2, 3, 4], (ref) =>
-      [['B', '<', { event: 'channels/send', ref, status: 'success' }]]),
+      [['B', 'receives', { event: 'channels/send', ref, status: 'success' }]]),
     ...[1, 2, 3, 4].map((ref) => hears('A', '@B', `${ref}`))
   ]
 }
@@ -75,7 +79,7 @@ export const has = (who: string, game: string, players: string[]): Step =>
   [who, 'players/status', { game }, { payload: { game, players } }]
 /** Replaces the list of a game, without an answer. */
 const lists = (who: string, players: string[], more: object = {}): Step[] =>
-  [[who, '>', { event: 'heartbeat', payload: { players }, ...more }], [who, 'silent']]
+  [[who, 'sends', { event: 'heartbeat', payload: { players }, ...more }], [who, 'getsNothing']]
 
 const MANY = Array.from({ length: 3000 }, (_, i) => `Player ${i} ☃`)
 /** Names of 256 characters, 259 with quotes and comma. 256 KiB have room for one more name. */
@@ -86,7 +90,7 @@ const LAST = 'last'.padEnd(256, '.')
 const signs = (who: string, way: 'in' | 'out', name: string, error?: string): Step =>
   [who, `players/sign-${way}`, { name }, error]
 const sees = (who: string, way: 'in' | 'out', name: string): Step =>
-  [who, 'hears', `players/sign-${way}`, { game: '@A', name }]
+  [who, 'isNotified', `players/sign-${way}`, { game: '@A', name }]
 
 /** Section 6 of the protocol. */
 export const PLAYERS: Table = {
@@ -94,37 +98,38 @@ export const PLAYERS: Table = {
     ...each(['players/sign-in', 'players/sign-out', 'players/status'], (event) =>
       each([{ name: 'Al' }, {}, undefined], (payload) =>
         [['A', event, payload, 'missing support for "players"']])),
-    ['A', '>', { event: 'players/sign-in', payload: { name: 'Al' } }], ['A', 'silent']
+    ['A', 'sends', { event: 'players/sign-in', payload: { name: 'Al' } }], ['A', 'getsNothing']
   ],
   'players/sign-in puts the player first in the list, and notifies the other games with the flag': [
     { A: { ...players, players: ['Ash'] }, A2: players, B: players, C: {} },
-    signs('A', 'in', 'Al'), sees('B', 'in', 'Al'), ['A A2 B C', 'silent'],
+    signs('A', 'in', 'Al'), sees('B', 'in', 'Al'), ['A A2 B C', 'getsNothing'],
     has('B', '@A', ['Al', 'Ash'])
   ],
   'players/sign-in of a listed player is confirmed without a notification; case counts': [
     { A: { ...players, players: ['Al'] }, B: players },
-    signs('A', 'in', 'Al'), ['B', 'silent'], has('B', '@A', ['Al']),
+    signs('A', 'in', 'Al'), ['B', 'getsNothing'], has('B', '@A', ['Al']),
     signs('A', 'in', 'al'), sees('B', 'in', 'al')
   ],
   'players/sign-in with an empty name fails': [{ A: players, B: players },
-    signs('A', 'in', '', 'Name cannot be empty'), ['B', 'silent'], has('A', '@A', [])
+    signs('A', 'in', '', 'Name cannot be empty'), ['B', 'getsNothing'], has('A', '@A', [])
   ],
   'players/sign-out removes the player from the list, and notifies the other games with the flag': [
     { A: { ...players, players: ['Al', 'Ash'] }, A2: players, B: players, C: {} },
-    signs('A2', 'out', 'Al'), sees('B', 'out', 'Al'), ['A A2 B C', 'silent'],
+    signs('A2', 'out', 'Al'), sees('B', 'out', 'Al'), ['A A2 B C', 'getsNothing'],
     has('B', '@A', ['Ash'])
   ],
   'players/sign-out of a player who is not listed is not answered': [
     { A: { ...players, players: ['Al'] }, B: players },
-    ['A', '>', { event: 'players/sign-out', ref: 1, payload: { name: 'al' } }],
-    ['A B', 'silent'], has('B', '@A', ['Al'])
+    ['A', 'sends', { event: 'players/sign-out', ref: 1, payload: { name: 'al' } }],
+    ['A B', 'getsNothing'], has('B', '@A', ['Al'])
   ],
   'a heartbeat replaces the whole list, without empty names and without notifications': [
     { A: { ...players, players: ['Al', ''] }, B: players },
     has('B', '@A', ['Al']),
-    ...lists('A', ['Bo', '', 'Cy'], { ref: 1 }), ['B', 'silent'], has('B', '@A', ['Bo', 'Cy']),
-    ['A', '>', { event: 'heartbeat', payload: {} }], ['A', 'silent'], has('B', '@A', []),
-    ...lists('A', ['Di']), ['A', '>', { event: 'heartbeat' }], ['A', 'silent'], has('B', '@A', []),
+    ...lists('A', ['Bo', '', 'Cy'], { ref: 1 }), ['B', 'getsNothing'], has('B', '@A', ['Bo', 'Cy']),
+    ['A', 'sends', { event: 'heartbeat', payload: {} }], ['A', 'getsNothing'], has('B', '@A', []),
+    ...lists('A', ['Di']), ['A', 'sends', { event: 'heartbeat' }], ['A', 'getsNothing'],
+    has('B', '@A', []),
     ...each([['Di', 'Ed'], ['Di\nEd'], ['Di', 'Ed'], ['Ed', 'Di'], ['Ed']], (names) =>
       [...lists('A', names), has('B', '@A', names)])
   ],
@@ -136,7 +141,7 @@ export const PLAYERS: Table = {
   'players/sign-in fails when the list would be larger than 256 KiB, the largest frame': [
     { A: players, B: players },
     ...lists('A', LONG_LIST), signs('A', 'in', LAST), sees('B', 'in', LAST),
-    signs('A', 'in', 'n'.repeat(256), 'an error occurred, try again'), ['B', 'silent'],
+    signs('A', 'in', 'n'.repeat(256), 'an error occurred, try again'), ['B', 'getsNothing'],
     has('B', '@A', [LAST, ...LONG_LIST]), signs('A', 'in', LAST), signs('A', 'out', LAST),
     sees('B', 'out', LAST), signs('A', 'in', 'Zoe'), sees('B', 'in', 'Zoe')
   ],
@@ -144,24 +149,24 @@ export const PLAYERS: Table = {
     { A: players, B: players },
     ...each([
       {}, { ref: null }, { ref: null, payload: { game: '@B' } }, { payload: { game: 'Nobody' } }
-    ], (more) => [['A', '>', { event: 'players/status', ...more }]]),
-    ['A', 'silent']
+    ], (more) => [['A', 'sends', { event: 'players/status', ...more }]]),
+    ['A', 'getsNothing']
   ],
   'players/status with a game is one answer, also for the own game; the case of its name counts': [
     { A: { ...players, players: ['Al'] }, B: players },
-    has('A', '@A', ['Al']), has('A', '@B', []), ['A', 'silent'],
+    has('A', '@A', ['Al']), has('A', '@B', []), ['A', 'getsNothing'],
     ...each(['Nobody', 'grapevine', '', '@A.lower', '@C'], (game) =>
       [['A', 'players/status', { game }, 'unknown game']])
   ],
   'a hidden game causes no notifications, and players/status finds it by name': [
     { H: { ...players, players: ['Hal'] }, B: players },
     signs('H', 'in', 'Hob'), signs('H', 'out', 'Hal'),
-    ['B', 'silent'], has('B', '@H', ['Hob'])
+    ['B', 'getsNothing'], has('B', '@H', ['Hob'])
   ],
   'a game with hidden players causes no notifications, and players/status shows no players': [
     { P: { ...players, players: ['Pat'] }, B: players },
     signs('P', 'in', 'Pip'), signs('P', 'out', 'Pat'),
-    ['B', 'silent'], has('B', '@P', [])
+    ['B', 'getsNothing'], has('B', '@P', [])
   ]
 }
 
@@ -175,15 +180,15 @@ const pair = { A: { ...all, players: ['Al'] }, B: { ...all, players: ['Bo'] } }
 const tells = (more: object = {}, error?: string): Step =>
   ['A', 'tells/send', { ...tell, ...more }, error]
 const isTold = (who: string, more: object = {}): Step =>
-  [who, 'hears', 'tells/receive', { ...received, ...more }]
+  [who, 'isNotified', 'tells/receive', { ...received, ...more }]
 
 /** Section 7 of the protocol. */
 export const TELLS: Table = {
   'tells/send is confirmed, and delivered to the sockets of the game that have the flag': [
-    { ...pair, B2: all, B3: {}, C: all }, tells(), isTold('B B2'), ['A B B3 C', 'silent']
+    { ...pair, B2: all, B3: {}, C: all }, tells(), isTold('B B2'), ['A B B3 C', 'getsNothing']
   ],
   'tells/send without a ref is delivered, and not confirmed': [pair,
-    ['A', '>', { event: 'tells/send', payload: tell }], ['A', 'silent'], isTold('B')
+    ['A', 'sends', { event: 'tells/send', payload: tell }], ['A', 'getsNothing'], isTold('B')
   ],
   'games and players are found in any case, and the names and the text are delivered as sent': [
     pair, tells({ from_name: 'aL', to_game: '@B.lower', to_name: 'bO', message: '<b> psst' }),
@@ -198,12 +203,12 @@ export const TELLS: Table = {
     ...each([tell, {}, undefined], (payload) =>
       [['A', 'tells/send', payload, 'missing support for "tells"']])
   ],
-  'the payload has exactly five keys, and each value is a text': [pair,
+  'the payload has exactly five keys, and each value is a string': [pair,
     ...each([
       undefined, null, 'text', {}, { ...tell, more: 1 }, { ...tell, message: 5 },
       { ...tell, to_name: null }, { ...tell, from_name: undefined }
     ], (payload) => [['A', 'tells/send', payload, 'invalid payload']]),
-    ['A', '>', { event: 'tells/send', payload: {} }], ['A B', 'silent']
+    ['A', 'sends', { event: 'tells/send', payload: {} }], ['A B', 'getsNothing']
   ],
   'sent_at is an ISO 8601 time in UTC': [pair,
     ...each([
@@ -227,7 +232,7 @@ export const TELLS: Table = {
       ['sending player offline', { from_name: 'Nobody', to_name: 'Nobody' }],
       ['receiving player offline', { to_name: 'Nobody' }]
     ] as const, ([error, payload]) => [tells(payload, error)]),
-    ['B', 'silent']
+    ['B', 'getsNothing']
   ],
   'a tell to a game with hidden players fails with "not supported"': [
     { A: pair.A, P: { ...all, players: ['Pat'] } },
@@ -247,19 +252,19 @@ const about = (game: string, more: object = {}) => ({
 export const GAMES: Table = {
   'games/connect is sent for the first socket of a game, to the other games with the flag': [
     { A: games, B: {}, C: null, C2: null },
-    ...enters('C'), ['A', 'hears', 'games/connect', { game: '@C' }], ['B C', 'silent'],
-    ...enters('C2'), ['A C', 'silent']
+    ...enters('C'), ['A', 'isNotified', 'games/connect', { game: '@C' }], ['B C', 'getsNothing'],
+    ...enters('C2'), ['A C', 'getsNothing']
   ],
   'games/connect is not sent for a game that reconnects while it is online': [
     { A: games, B: games, B2: null },
-    ['B', 'leaves'], ...enters('B2'), ['A', 'silent']
+    ['B', 'disconnects'], ...enters('B2'), ['A', 'getsNothing']
   ],
   'games/status needs the flag, and is not answered without a ref or with the ref null': [
     { A: games, B: {} },
     ['B', 'games/status', undefined, 'missing support for "games"'],
     ...each([{}, { ref: null, payload: { game: '@A' } }, { payload: { game: 'Nobody' } }], (more) =>
-      [['A', '>', { event: 'games/status', ...more }]]),
-    ['A', 'silent']
+      [['A', 'sends', { event: 'games/status', ...more }]]),
+    ['A', 'getsNothing']
   ],
   'games/status with a game describes that game, or fails with "unknown game"': [
     {
@@ -272,7 +277,7 @@ export const GAMES: Table = {
     })],
     ['A', 'games/status', { game: '@A' }, about('@A')],
     ['A', 'games/status', { game: '@H' }, about('@H')],
-    ['A', 'silent'],
+    ['A', 'getsNothing'],
     ...each(['Nobody', 'grapevine', '@A.lower', '@C'], (game) =>
       [['A', 'games/status', { game }, 'unknown game']])
   ],
@@ -292,13 +297,14 @@ const playersOf = (game: string, names: string[] = []) =>
 export const STATUS_OF_ALL: Table = {
   'a status without a game is one answer for each other online game, except hidden games': [
     { A: players, A2: games, B: null, C: null, D: null, H: null, P: null },
-    ['A', '>', { event: 'players/status', ref: 1 }], ['A', 'silent'],
-    ['A2', '>', { event: 'games/status', ref: 1 }], ['A2', 'silent'], ['A2', 'leaves'],
+    ['A', 'sends', { event: 'players/status', ref: 1 }], ['A', 'getsNothing'],
+    ['A2', 'sends', { event: 'games/status', ref: 1 }], ['A2', 'getsNothing'],
+    ['A2', 'disconnects'],
     ...enters('B', { ...players, players: ['Bo'] }), ...enters('C', { supports: ['channels'] }),
     ...enters('H'), ...enters('P', { ...players, players: ['Pat'] }),
     ...each([undefined, {}, null], (payload) => [
-      ['A', '>', { event: 'players/status', ref: 1, payload }, playersOf('@B', ['Bo'])],
-      ['A', '<', playersOf('@C')], ['A', '<', playersOf('@P')], ['A', 'silent']
+      ['A', 'sends', { event: 'players/status', ref: 1, payload }, playersOf('@B', ['Bo'])],
+      ['A', 'receives', playersOf('@C')], ['A', 'receives', playersOf('@P')], ['A', 'getsNothing']
     ]),
     ...enters('D'),
     ...each([undefined, {}], (payload) => [
@@ -306,8 +312,8 @@ export const STATUS_OF_ALL: Table = {
       ...each([
         about('@B', { ...players, player_online_count: 1 }),
         about('@C', { supports: ['channels'] }), about('@P', players)
-      ], (status) => [['D', '<', { event: 'games/status', ref: 1, ...status }]]),
-      ['D', 'silent']
+      ], (status) => [['D', 'receives', { event: 'games/status', ref: 1, ...status }]]),
+      ['D', 'getsNothing']
     ])
   ]
 }

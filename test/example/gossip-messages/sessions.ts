@@ -21,7 +21,7 @@ const subscribe = (channel: unknown, more: object = {}) =>
 export function enters (who: string, payload: object = {}): Step[] {
   const credentials = { client_id: `@${who[0]}.id`, client_secret: `@${who[0]}.secret` }
   const message = authenticate({ ...credentials, supports: ['channels', 'games'], ...payload })
-  return [[who, '>', message, SUCCESS], [who, '<', HEARTBEAT]]
+  return [[who, 'sends', message, SUCCESS], [who, 'receives', HEARTBEAT]]
 }
 
 const nested = (levels: number, open: string, close: string, inner = '') =>
@@ -30,53 +30,57 @@ const nested = (levels: number, open: string, close: string, inner = '') =>
 /** Sections 1 and 2 of the protocol. */
 export const ENVELOPE: Table = {
   'a binary frame gets the status "unknown", before and after authentication': [{ A: null, B: {} },
-    ['A', '>', Buffer.from('{"event":"heartbeat"}'), UNKNOWN],
-    ['B', '>', Buffer.from([0]), UNKNOWN]
+    ['A', 'sends', Buffer.from('{"event":"heartbeat"}'), UNKNOWN],
+    ['B', 'sends', Buffer.from([0]), UNKNOWN]
   ],
-  'a ping is answered with its payload': [{ A: null, B: {} }, ['A B', 'ping'], ['A B', 'silent']],
-  'an unsolicited pong is ignored': [{ A: null, B: {} }, ['A B', 'pong'], ['A B', 'silent']],
+  'a ping is answered with its payload': [{ A: null, B: {} }, ['A B', 'ping'],
+    ['A B', 'getsNothing']],
+  'an unsolicited pong is ignored': [{ A: null, B: {} }, ['A B', 'pong'], ['A B', 'getsNothing']],
   'a confirmation has the ref of its request, of any type': [{ A: {} },
     ...each(['text', 5, null, false, 0, '', [1, { a: null }], { deep: ['r'] }], (ref) => [[
-      'A', '>', { event: 'channels/unsubscribe', payload: {}, ref },
+      'A', 'sends', { event: 'channels/unsubscribe', payload: {}, ref },
       { event: 'channels/unsubscribe', ref, status: 'success' }
     ]])
   ],
   'a ref of 64 nested levels is returned; a deeper one gets the status "unknown"': [
     { A: {}, B: null },
     ...each([nested(64, '[', ']'), nested(64, '{"a":', '}', '1')], (ref) => [[
-      'A', '>', `{"event":"channels/unsubscribe","payload":{},"ref":${ref}}`,
+      'A', 'sends', `{"event":"channels/unsubscribe","payload":{},"ref":${ref}}`,
       `{"event":"channels/unsubscribe","ref":${ref},"status":"success"}`
     ]]),
     ...each([65, 5000, 100_000], (levels) => each(['{}', '5'], (payload) => [[
-      'A', '>',
+      'A', 'sends',
       `{"event":"channels/unsubscribe","payload":${payload},"ref":${nested(levels, '[', ']')}}`,
       UNKNOWN
     ]])),
-    ['B', '>', `{"event":"authenticate","payload":5,"ref":${nested(100_000, '[', ']')}}`, UNKNOWN]
+    ['B', 'sends', `{"event":"authenticate","payload":5,"ref":${nested(100_000, '[', ']')}}`,
+      UNKNOWN]
   ],
   'a request without a ref is carried out, and not answered': [{ A: {}, B: GOSSIP },
-    ['A', '>', subscribe('gossip')], ['A', 'silent'],
-    ['B', '>', { event: 'channels/send', payload: { channel: 'gossip', message: 'm' } }],
-    ['B', 'silent'],
-    ['A', 'hears', 'channels/broadcast', { channel: 'gossip', game: '@B', name: '', message: 'm' }]
+    ['A', 'sends', subscribe('gossip')], ['A', 'getsNothing'],
+    ['B', 'sends', { event: 'channels/send', payload: { channel: 'gossip', message: 'm' } }],
+    ['B', 'getsNothing'],
+    ['A', 'isNotified', 'channels/broadcast',
+      { channel: 'gossip', game: '@B', name: '', message: 'm' }]
   ],
   'a failure has the event, the ref and the error, and is not sent without a ref': [{ A: {} },
-    joins('A', 'x', 'Could not subscribe to "x"'), ['A', '>', subscribe('x')], ['A', 'silent']
+    joins('A', 'x', 'Could not subscribe to "x"'), ['A', 'sends', subscribe('x')],
+    ['A', 'getsNothing']
   ],
   'with debug each request is answered for 300 s, also one without a ref': [{ A: { debug: true } },
-    ['A', '>', subscribe('gossip'), { event: 'channels/subscribe', status: 'success' }],
+    ['A', 'sends', subscribe('gossip'), { event: 'channels/subscribe', status: 'success' }],
     [
-      'A', '>', subscribe('x'),
+      'A', 'sends', subscribe('x'),
       { event: 'channels/subscribe', status: 'failure', error: 'Could not subscribe to "x"' }
     ],
     [
-      'A', '>', subscribe('gossip', { ref: null }),
+      'A', 'sends', subscribe('gossip', { ref: null }),
       { event: 'channels/subscribe', ref: null, status: 'success' }
     ],
-    ['time', '+', 299_999],
-    ['A', '>', subscribe('gossip'), { event: 'channels/subscribe', status: 'success' }],
-    ['time', '+', 1],
-    ['A', '>', subscribe('gossip')], ['A', 'silent']
+    ['time', 'advances', 299_999],
+    ['A', 'sends', subscribe('gossip'), { event: 'channels/subscribe', status: 'success' }],
+    ['time', 'advances', 1],
+    ['A', 'sends', subscribe('gossip')], ['A', 'getsNothing']
   ]
 }
 
@@ -85,7 +89,7 @@ export const MALFORMED: Table = {
   'text that is not JSON gets the status "unknown", before and after authentication': [
     { A: null, B: {} },
     ...each(['{', '', 'hello', '{"event":"heartbeat",}', '{"__proto__":{}}'], (text) =>
-      [['A B', '>', text, UNKNOWN]])
+      [['A B', 'sends', text, UNKNOWN]])
   ],
   'after authentication, unknown events and JSON without an event get the status "unknown"': [
     { A: {} },
@@ -94,24 +98,24 @@ export const MALFORMED: Table = {
       [HEARTBEAT], { event: 5, ref: 1 }, { event: null }, { event: 'toString', ref: 1 },
       { event: 'channels/broadcast', payload: {} }, { event: 'restart', payload: { downtime: 1 } },
       { event: 'tick' }
-    ], (message) => [['A', '>', JSON.stringify(message), UNKNOWN]])
+    ], (message) => [['A', 'sends', JSON.stringify(message), UNKNOWN]])
   ],
   'a second authenticate gets the status "unknown"': [{ A: {} },
-    ['A', '>', authenticate({ supports }, { ref: 1 }), UNKNOWN],
-    ['A', '>', { event: 'authenticate', ref: 1 }, UNKNOWN]
+    ['A', 'sends', authenticate({ supports }, { ref: 1 }), UNKNOWN],
+    ['A', 'sends', { event: 'authenticate', ref: 1 }, UNKNOWN]
   ],
   'before authentication everything else fails with "unauthenticated"': [{ A: null },
     ...each([
       HEARTBEAT, { event: 'nothing', ref: 1 }, subscribe('gossip', { ref: 1 }),
       subscribe(5, { ref: 1 }), {}, [], 5, null, 'text', { event: ['authenticate'] }
     ], (message) =>
-      [['A', '>', JSON.stringify(message), { status: 'failure', error: 'unauthenticated' }]])
+      [['A', 'sends', JSON.stringify(message), { status: 'failure', error: 'unauthenticated' }]])
   ],
   'authenticate without a payload is answered only with a ref, and the socket stays open': [
     { A: null },
-    ['A', '>', { event: 'authenticate' }], ['A', 'silent'],
+    ['A', 'sends', { event: 'authenticate' }], ['A', 'getsNothing'],
     [
-      'A', '>', { event: 'authenticate', ref: null },
+      'A', 'sends', { event: 'authenticate', ref: null },
       { event: 'authenticate', ref: null, status: 'failure', error: ERROR }
     ],
     ...enters('A', { supports })
@@ -121,12 +125,12 @@ export const MALFORMED: Table = {
     ...each([
       'channels/subscribe', 'channels/unsubscribe', 'channels/send', 'players/sign-in',
       'players/sign-out'
-    ], (event) => [['A', event, undefined, ERROR], ['A', '>', { event }], ['A', 'silent']])
+    ], (event) => [['A', event, undefined, ERROR], ['A', 'sends', { event }], ['A', 'getsNothing']])
   ],
   'players/sign-in and players/sign-out fail without a name': [
     { A: { supports: ['channels', 'players'] } },
     ...each(['players/sign-in', 'players/sign-out'], (event) =>
-      [['A', event, {}, ERROR], ['A', '>', { event, payload: {} }], ['A', 'silent']])
+      [['A', event, {}, ERROR], ['A', 'sends', { event, payload: {} }], ['A', 'getsNothing']])
   ],
   'a payload or field of the wrong type fails, and the socket stays open': [
     { A: { supports: ['channels', 'players', 'games', 'achievements'] } },
@@ -154,13 +158,13 @@ export const MALFORMED: Table = {
       authenticate({ supports, players: [5] }),
       authenticate({ supports, channels: Array(257).fill(null) })
     ], (message) =>
-      [['A', '>', message, { event: 'authenticate', status: 'failure', error: ERROR }]]),
+      [['A', 'sends', message, { event: 'authenticate', status: 'failure', error: ERROR }]]),
     ...enters('A', { supports })
   ],
   'a heartbeat with an invalid payload is not answered, and the player list stays': [
     { A: { supports: ['channels', 'players'], players: ['Al'] } },
     ...each(['text', { players: 'x' }, { players: [5] }], (payload) =>
-      [['A', '>', { event: 'heartbeat', payload, ref: 1 }], ['A', 'silent']]),
+      [['A', 'sends', { event: 'heartbeat', payload, ref: 1 }], ['A', 'getsNothing']]),
     ['A', 'players/status', { game: '@A' }, { payload: { game: '@A', players: ['Al'] } }]
   ]
 }
@@ -195,14 +199,14 @@ const REFUSED: Readonly<Record<string, Readonly<Record<string, object>>>> = {
 export const AUTHENTICATION: Table = {
   'the answer has no ref, and is followed by an error for each invalid channel and a heartbeat': [
     { A: null },
-    ['A', '>', authenticate(
+    ['A', 'sends', authenticate(
       { supports, channels: ['gossip', 'no', 'ALL', null, 'gossip', 'far-too-long-a-name'] },
       { ref: 'r' }
     ), SUCCESS],
-    ...each(['no', 'ALL', '', 'far-too-long-a-name'], (name) => [['A', '<', {
+    ...each(['no', 'ALL', '', 'far-too-long-a-name'], (name) => [['A', 'receives', {
       event: 'channels/subscribe', status: 'failure', error: `Could not subscribe to '${name}'`
     }]]),
-    ['A', '<', HEARTBEAT], ['A', 'silent']
+    ['A', 'receives', HEARTBEAT], ['A', 'getsNothing']
   ],
   'credentials are accepted in any case, and the five flags are known': [{ A: null },
     ...enters('A', {
@@ -216,15 +220,15 @@ export const AUTHENTICATION: Table = {
   ...Object.fromEntries(Object.entries(REFUSED).flatMap(([error, payloads]) =>
     Object.entries(payloads).map(([name, payload]) => [
       `authenticate fails with "${error}": ${name}`, [{ A: null }, [
-        'A', '>', { event: 'authenticate', payload, ref: 'r' },
+        'A', 'sends', { event: 'authenticate', payload, ref: 'r' },
         { event: 'authenticate', status: 'failure', error }
-      ], ['A', 'closed', 4000]]
+      ], ['A', 'isClosed', 4000]]
     ]))),
   'a game may have several sockets, and each gets the messages of its channels': [
     { A: GOSSIP, A2: GOSSIP, B: GOSSIP },
     ['B', 'channels/send', { channel: 'gossip', name: 'n', message: 'm' }],
     [
-      'A A2', 'hears', 'channels/broadcast',
+      'A A2', 'isNotified', 'channels/broadcast',
       { channel: 'gossip', game: '@B', name: 'n', message: 'm' }
     ]
   ],
@@ -246,69 +250,69 @@ export const AUTHENTICATION: Table = {
 
 const OVER = 'rate limit exceeded'
 const FRAMES = { status: 'failure', error: OVER }
-const beat: Step = ['A', '>', HEARTBEAT]
-const beatOver: Step = ['A', '>', HEARTBEAT, FRAMES]
+const beat: Step = ['A', 'sends', HEARTBEAT]
+const beatOver: Step = ['A', 'sends', HEARTBEAT, FRAMES]
 const send: Step = ['A', 'channels/send', { channel: 'gossip' }]
 const sendOver: Step = ['A', 'channels/send', { channel: 'gossip' }, OVER]
 const heard: Step = [
-  'B', 'hears', 'channels/broadcast', { channel: 'gossip', game: '@A', name: '', message: '' }
+  'B', 'isNotified', 'channels/broadcast', { channel: 'gossip', game: '@A', name: '', message: '' }
 ]
 const invalid = joins('A', 'x', 'Could not subscribe to "x"')
 const FIVE = ['ch-a', 'ch-b', 'ch-c', 'ch-d', 'ch-e']
 
 const abuses = (event: string, channel: string, ref?: number): Step[] => [
-  ['A', '>', { event, ref, payload: { channel } }, {
+  ['A', 'sends', { event, ref, payload: { channel } }, {
     event: 'authenticate', status: 'failure', error: 'disconnected due to rate limit abuse'
   }],
-  ['A', 'closed', 4000]
+  ['A', 'isClosed', 4000]
 ]
 
 /** Section 10 of the protocol. */
 export const LIMITS: Table = {
   '100 frames are accepted; the next ten fail without event and ref, the last closes the socket': [
     { A: null },
-    ...enters('A'), ...times(99, beat), ['A', 'silent'],
-    ...times(9, ['A', '>', { event: 'games/status', ref: 1, payload: { game: '@A' } }, FRAMES]),
-    ['A', '>', HEARTBEAT, { status: 'failure', error: 'rate limit exceeded, goodbye' }],
-    ['A', 'closed', 4000]
+    ...enters('A'), ...times(99, beat), ['A', 'getsNothing'],
+    ...times(9, ['A', 'sends', { event: 'games/status', ref: 1, payload: { game: '@A' } }, FRAMES]),
+    ['A', 'sends', HEARTBEAT, { status: 'failure', error: 'rate limit exceeded, goodbye' }],
+    ['A', 'isClosed', 4000]
   ],
   'frames before authentication and unknown frames count, and frames that are not JSON do not': [
     { A: null },
-    ...times(150, ['A', '>', '{', UNKNOWN]),
-    ...times(50, ['A', '>', '5', { status: 'failure', error: 'unauthenticated' }]),
+    ...times(150, ['A', 'sends', '{', UNKNOWN]),
+    ...times(50, ['A', 'sends', '5', { status: 'failure', error: 'unauthenticated' }]),
     ...enters('A'),
-    ...times(49, ['A', '>', { event: 'nothing' }, UNKNOWN]),
-    ['A', '>', { event: 'nothing' }, FRAMES]
+    ...times(49, ['A', 'sends', { event: 'nothing' }, UNKNOWN]),
+    ['A', 'sends', { event: 'nothing' }, FRAMES]
   ],
   'the frame limit recovers by 20 for each whole second since the previous frame': [{ A: null },
     ...enters('A'), ...times(99, beat),
-    ['time', '+', 999], beatOver,
-    ['time', '+', 999], beatOver,
-    ['time', '+', 1999], ...times(20, beat), ['A', 'silent'], beatOver,
-    ['time', '+', 3000], ...times(60, beat), ['A', 'silent'], beatOver
+    ['time', 'advances', 999], beatOver,
+    ['time', 'advances', 999], beatOver,
+    ['time', 'advances', 1999], ...times(20, beat), ['A', 'getsNothing'], beatOver,
+    ['time', 'advances', 3000], ...times(60, beat), ['A', 'getsNothing'], beatOver
   ],
   'ten messages on a channel are accepted; the next ten fail, and the last closes the socket': [
     { A: GOSSIP, B: GOSSIP },
-    ...times(10, send), ...times(10, heard), ...times(9, sendOver), ['B', 'silent'],
+    ...times(10, send), ...times(10, heard), ...times(9, sendOver), ['B', 'getsNothing'],
     ...abuses('channels/send', 'gossip', 1)
   ],
   'the message limit recovers by two a second; channels without a subscription do not count': [
     { A: GOSSIP },
     ...times(20, ['A', 'channels/send', { channel: 'other' }]), ...times(10, send), sendOver,
-    ['time', '+', 999], sendOver,
-    ['time', '+', 1000], send, send, sendOver,
-    ['time', '+', 60_000], ...times(10, send), sendOver
+    ['time', 'advances', 999], sendOver,
+    ['time', 'advances', 1000], send, send, sendOver,
+    ['time', 'advances', 60_000], ...times(10, send), sendOver
   ],
   'messages over the limit without a ref are not answered, until the socket is closed': [
     { A: GOSSIP, B: GOSSIP },
-    ...times(19, ['A', '>', { event: 'channels/send', payload: { channel: 'gossip' } }]),
-    ['A', 'silent'],
-    ...abuses('channels/send', 'gossip'), ...times(10, heard), ['B', 'silent']
+    ...times(19, ['A', 'sends', { event: 'channels/send', payload: { channel: 'gossip' } }]),
+    ['A', 'getsNothing'],
+    ...abuses('channels/send', 'gossip'), ...times(10, heard), ['B', 'getsNothing']
   ],
   'five new channels are accepted, and one more a second; repeated subscriptions do not count': [
     { A: GOSSIP },
     ...times(20, joins('A', 'gossip')), ...FIVE.map((channel) => joins('A', channel)),
-    joins('A', 'ch-f', OVER), ['time', '+', 2000], joins('A', 'ch-g'), joins('A', 'ch-h'),
+    joins('A', 'ch-f', OVER), ['time', 'advances', 2000], joins('A', 'ch-g'), joins('A', 'ch-h'),
     ...times(8, joins('A', 'ch-i', OVER)), ...abuses('channels/subscribe', 'ch-i', 1)
   ],
   'invalid channel names and repeated subscriptions do not count, also over the limit': [
@@ -319,7 +323,7 @@ export const LIMITS: Table = {
   'five channels can be unsubscribed, and one more a second; other channels do not count': [
     { A: { channels: [...FIVE, 'ch-f', 'ch-g', 'ch-h', 'ch-i'] } },
     ...times(20, quits('A', 'other')), ...FIVE.map((channel) => quits('A', channel)),
-    quits('A', 'ch-f', OVER), ['time', '+', 1000], quits('A', 'ch-f'),
+    quits('A', 'ch-f', OVER), ['time', 'advances', 1000], quits('A', 'ch-f'),
     ...times(8, quits('A', 'ch-g', OVER)), ...abuses('channels/unsubscribe', 'ch-g', 1)
   ]
 }

@@ -7,7 +7,7 @@ import { DATABASES } from '../helpers/sqlite.ts'
 
 const skip = !DATABASES.has('node:sqlite') && 'this Node has no SQLite'
 
-void t.test('the chat is kept when the example server restarts', { skip }, async (t) => {
+void t.test('the chat history survives a restart of the example server', { skip }, async (t) => {
   const port = await findFreePort()
   t.teardown(() => {
     rmSync(`/tmp/websock-${process.getuid?.()}/example-${port}`, { recursive: true, force: true })
@@ -18,14 +18,14 @@ void t.test('the chat is kept when the example server restarts', { skip }, async
     const server = await startExample(t, port, { WORKERS })
     const client = await connect(t, server.ws(path(nick)))
     client.send({ event: 'say', text: 'hello', ref: '1' })
-    const heard: unknown[] = []
+    const received: unknown[] = []
     for (let message; message?.from !== nick;) {
       message = await client.nextJson<{ event: string, from?: string }>()
-      if (message.event === 'said') heard.push(message.from)
+      if (message.event === 'said') received.push(message.from)
     }
     said.push(nick)
     if (nick === 'ann') await t.rejects(startExample(t, port), /ended with 1 before it listened/)
-    t.strictSame(heard, said)
+    t.strictSame(received, said)
     t.equal(await server.stop(), 0)
   }
 })
