@@ -1,7 +1,7 @@
 'use strict'
 
 const { answerParent } = require('../harness/control')
-const { measureComeBack } = require('./come-back')
+const { measureComeBack } = require('./replay')
 const { closeClients, openClients } = require('./clients')
 const { measureEcho } = require('./echo')
 const { measureFanOut } = require('./fan-out')
@@ -10,7 +10,7 @@ const { measureQuiet } = require('./quiet')
 const { buildRequests } = require('./requests')
 const { measureSetUp } = require('./set-up')
 const { measureStream } = require('./stream')
-const { measureDeploy, measureDrops, openVisitors } = require('./visitors')
+const { measureDeploy, measureDrops, openVisitors } = require('./subscribers')
 
 const FLOOD_BURST = 256
 

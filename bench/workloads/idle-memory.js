@@ -1,6 +1,6 @@
 'use strict'
 
-const { measureResidents } = require('../harness/residents')
+const { measureResidents } = require('../harness/open-connections')
 const { IDLE_ROWS } = require('./rows')
 
 /** What a connection costs that does nothing. */

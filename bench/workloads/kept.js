@@ -1,7 +1,7 @@
 'use strict'
 
 const { startRedis } = require('../harness/redis')
-const { measureResidents } = require('../harness/residents')
+const { measureResidents } = require('../harness/open-connections')
 const { measureTable } = require('../harness/table')
 const { COME_BACK_ROWS, KEPT_MEMORY_ROWS, KEPT_ROWS } = require('./rows')
 

@@ -1,6 +1,6 @@
 'use strict'
 
-const { measureResidents } = require('../harness/residents')
+const { measureResidents } = require('../harness/open-connections')
 const { TOPICS, TOPICS_PER_CONNECTION } = require('../servers/topics')
 const { SUBSCRIPTION_ROWS } = require('./rows')
 

@@ -1,7 +1,7 @@
 'use strict'
 
 const { cpuShare } = require('../harness/control')
-const { measureResidents } = require('../harness/residents')
+const { measureResidents } = require('../harness/open-connections')
 const { TIMER_ROWS } = require('./rows')
 
 /**
