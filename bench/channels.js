@@ -1,11 +1,11 @@
 'use strict'
 
 /*
- * What telemetry costs, in this process: `node bench/channels.js`, behind `npm run build`.
+ * Measures the overhead of telemetry. Run `npm run build`, then `node bench/channels.js`.
  *
- * First each part alone, with nobody listening and with one listener that does nothing: ns and
- * bytes of heap for a call. Then text echoes over TCP to a server in this process, 64 to a write,
- * with nobody listening and with a listener on every channel, in turns: µs for a message.
+ * It first reports the time and heap allocation per call of each part, without a listener and with
+ * an empty one. It then reports the time per text echo over TCP, in bursts of 64, without listeners
+ * and with one on every channel.
  */
 
 const { subscribe, unsubscribe } = require('node:diagnostics_channel')
@@ -35,7 +35,7 @@ function listen () {
   callbackChannel.subscribe(tracing)
 }
 
-function listenNoMore () {
+function stopListening () {
   for (const name of names) unsubscribe(name, ignore)
   callbackChannel.unsubscribe(tracing)
 }
@@ -47,7 +47,7 @@ let calls = 0
 const call = () => calls++
 
 const PARTS = {
-  'a callback, as it is called': () => {
+  'a callback, with its timing': () => {
     const startedAt = meter.started()
     if (callbackChannel.hasSubscribers) {
       traceCallback({
@@ -69,11 +69,11 @@ const PARTS = {
       }, call)
     } else call()
   },
-  'a refused message': () => route.messageRefused('mismatch', connection),
+  'a rejected message': () => route.messageRefused('mismatch', connection),
   'a failed callback': () => route.callbackFailed('handleIn', undefined, connection)
 }
 
-/** The best of some rounds. */
+/** Returns the lowest time and allocation per call of several rounds. */
 function measure (part) {
   let ns = Infinity
   let bytes = Infinity
@@ -104,7 +104,7 @@ async function openEcho () {
   return { app, socket }
 }
 
-/** µs for a message. */
+/** Returns the time per echoed message, in µs. */
 async function echo (socket) {
   const burst = Buffer.concat(Array(BURST).fill(FRAME))
   let left = BURSTS
@@ -131,23 +131,23 @@ async function main () {
   for (const [name, part] of Object.entries(PARTS)) {
     const alone = measure(part)
     listen()
-    const heard = measure(part)
-    listenNoMore()
-    console.log(`${name}: ${alone} with nobody listening, ${heard} with a listener`)
+    const withListener = measure(part)
+    stopListening()
+    console.log(`${name}: ${alone} without a listener, ${withListener} with a listener`)
   }
   const { app, socket } = await openEcho()
   const alone = []
-  const heard = []
+  const withListener = []
   await echo(socket)
   for (let round = 0; round < 11; round++) {
     alone.push(await echo(socket))
     listen()
-    heard.push(await echo(socket))
-    listenNoMore()
+    withListener.push(await echo(socket))
+    stopListening()
   }
   const median = (values) => values.sort((one, other) => one - other)[values.length >> 1].toFixed(2)
-  console.log(`an echo: ${median(alone)} µs with nobody listening, ` +
-    `${median(heard)} µs with a listener`)
+  console.log(`an echo: ${median(alone)} µs without a listener, ` +
+    `${median(withListener)} µs with a listener`)
   socket.destroy()
   await app.close()
 }

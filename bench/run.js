@@ -9,7 +9,7 @@ const { buildSummary, formatNoise, formatSummary } = require('./harness/summary'
 const { formatTable } = require('./harness/tables')
 const workloads = require('./workloads')
 
-/** `npm run bench`: runs workloads one after the other, and prints what came out. */
+/** `npm run bench`: runs the workloads in sequence and prints their results. */
 async function main () {
   const { workloads: chosen, mode, json } = resolveOptions(process.argv.slice(2), workloads)
   installPeers()

@@ -9,11 +9,11 @@ const ANSWER_TIMEOUT_MS = 120_000
 
 const running = new Set()
 
-/** A process of its own that answers questions. */
+/** A child process that executes commands sent over IPC. */
 class Child {
   #process
   #stderr = ''
-  #questions = new Map()
+  #pending = new Map()
   #nextId = 1
   #ended
 
@@ -28,25 +28,20 @@ class Child {
     this.#process.on('message', (message) => this.#receive(message))
     this.#ended = new Promise((resolve) => {
       this.#process.on('error', (error) => this.#end(resolve, error.message))
-      this.#process.on('close', (code, signal) =>
-        this.#end(resolve, `it ended with ${signal ?? code}: ${lastLineOf(this.#stderr)}`)
-      )
+      this.#process.on('close', (code, signal) => {
+        const error = findErrorLine(this.#stderr)
+        this.#end(resolve, `the process exited with ${signal ?? code}: ${error}`)
+      })
     })
     running.add(this)
   }
 
-  /**
-   * What the child says of itself when it has started. Rejects when it cannot start, or takes too
-   * long.
-   */
+  /** Resolves with the child's startup message. Rejects if it fails to start, or times out. */
   ready () {
-    return this.#wait('ready', READY_TIMEOUT_MS, 'it did not start in time')
+    return this.#wait('ready', READY_TIMEOUT_MS, 'the process did not start in time')
   }
 
-  /**
-   * Keeps all threads of it on one core, and those it starts later. Does nothing where there is no
-   * `taskset`.
-   */
+  /** Pins all current and future threads to one core. Does nothing without `taskset`. */
   async pin (core) {
     if (commandExists('taskset')) {
       await promisify(execFile)('taskset', [
@@ -59,17 +54,17 @@ class Child {
     }
   }
 
-  /** Rejects with the child's own error, when it ends, and when no answer comes. */
+  /** Runs a command in the child. Rejects if it throws or times out, or if the child exits. */
   ask (command, argument) {
     const id = this.#nextId++
-    const answer = this.#wait(id, ANSWER_TIMEOUT_MS, `no answer to ${command}`)
+    const answer = this.#wait(id, ANSWER_TIMEOUT_MS, `the command ${command} timed out`)
     this.#process.send({ id, command, argument }, (error) => {
       if (error !== null) this.#receive({ id, error: error.message })
     })
     return answer
   }
 
-  /** Takes the messages that are no answers. */
+  /** Receives IPC messages that are not responses to commands. */
   relay = () => {}
 
   send (message) { this.#process.send(message, () => {}) }
@@ -82,24 +77,24 @@ class Child {
   #wait (id, timeoutMs, late) {
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => this.#receive({ id, error: late }), timeoutMs)
-      this.#questions.set(id, { resolve, reject, timer })
+      this.#pending.set(id, { resolve, reject, timer })
     })
   }
 
   #receive (message) {
     const { id, answer, error } = message
     if (id === undefined) return this.relay(message)
-    const question = this.#questions.get(id)
-    if (question === undefined) return
-    this.#questions.delete(id)
-    clearTimeout(question.timer)
-    if (error === undefined) question.resolve(answer)
-    else question.reject(new Error(error))
+    const pending = this.#pending.get(id)
+    if (pending === undefined) return
+    this.#pending.delete(id)
+    clearTimeout(pending.timer)
+    if (error === undefined) pending.resolve(answer)
+    else pending.reject(new Error(error))
   }
 
   #end (resolve, reason) {
     running.delete(this)
-    for (const id of [...this.#questions.keys()]) this.#receive({ id, error: reason })
+    for (const id of [...this.#pending.keys()]) this.#receive({ id, error: reason })
     resolve()
   }
 }
@@ -108,11 +103,10 @@ async function stopAllChildren () {
   await Promise.all([...running].map((child) => child.stop()))
 }
 
-function lastLineOf (text) {
+function findErrorLine (text) {
   const lines = text.split('\n').map((line) => line.trim()).filter((line) => line !== '')
-  // Node prints the error in the middle, Bun somewhere else: the line with the word is what says
-  // something.
-  return lines.find((line) => /error/i.test(line)) ?? lines.at(-1) ?? 'without a word'
+  // Node and Bun print the error at different places in their output, so search for it.
+  return lines.find((line) => /error/i.test(line)) ?? lines.at(-1) ?? 'no output'
 }
 
 module.exports = { Child, stopAllChildren }

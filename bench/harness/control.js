@@ -1,11 +1,9 @@
 'use strict'
 
-/**
- * The child's end of the parent's questions: `commands` has one function for each, sync or async.
- */
-function answerParent (commands) {
+/** Executes the parent's commands in a child process. A command may be async. */
+function serveParent (commands) {
   process.on('message', async ({ id, command, argument }) => {
-    // A message of another process, which the parent passed on.
+    // Ignore messages that the parent has relayed from another process.
     if (id === undefined) return
     try {
       process.send({ id, answer: await commands[command](argument) })
@@ -13,19 +11,19 @@ function answerParent (commands) {
       process.send({ id, error: error.message })
     }
   })
-  // Also when the parent was killed: nobody is left to stop this process.
+  // Exit with the parent, which cannot stop this process if it was killed.
   process.on('disconnect', () => process.exit())
 }
 
-/** CPU time in microseconds, and the time it was read at, in milliseconds. */
+/** Returns this process's CPU time in microseconds, with a timestamp in milliseconds. */
 function readUsage () {
   const { user, system } = process.cpuUsage()
   return { cpuMicroseconds: user + system, atMs: performance.now() }
 }
 
-/** The share of one core between two readings. */
+/** Returns the fraction of one core that was used between two readings. */
 function cpuShare (before, after) {
   return (after.cpuMicroseconds - before.cpuMicroseconds) / 1000 / (after.atMs - before.atMs)
 }
 
-module.exports = { answerParent, cpuShare, readUsage }
+module.exports = { serveParent, cpuShare, readUsage }

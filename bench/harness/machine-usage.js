@@ -3,14 +3,11 @@
 const { readFileSync } = require('node:fs')
 const { cpus, platform } = require('node:os')
 
-/**
- * Ticks since the start of the machine, of all cores together; undefined where the system does not
- * tell.
- */
+/** Returns the CPU ticks of all cores since boot. Undefined on systems other than Linux. */
 function readMachineUsage () {
   if (platform() !== 'linux') return undefined
-  // proc(5): user, nice, system, idle, iowait, irq, softirq, steal. The host's own doings are in
-  // the last one.
+  // proc(5): user, nice, system, idle, iowait, irq, softirq, steal. Steal is the time that the
+  // hypervisor gave to other guests.
   const ticks = readFileSync('/proc/stat', 'latin1')
     .split('\n', 1)[0]
     .trim()
@@ -21,7 +18,7 @@ function readMachineUsage () {
   return { all, busy: all - ticks[3] - ticks[4] }
 }
 
-/** How many cores were busy between two readings, with whatever. */
+/** Returns the average number of busy cores between two readings, across all processes. */
 function busyCores (before, after) {
   if (before === undefined) return undefined
   return (after.busy - before.busy) / (after.all - before.all) * cpus().length

@@ -5,7 +5,7 @@ const { cpus, totalmem } = require('node:os')
 const { join } = require('node:path')
 const { commandExists } = require('./command-exists')
 
-/** What a figure must not be read without. */
+/** Returns the hardware and versions, which are printed with every result. */
 function describeMachine () {
   return {
     date: new Date().toISOString(),

@@ -7,13 +7,12 @@ const { startServer } = require('./server')
 const WARM_UP_CONNECTIONS = 200
 
 /**
- * Measures a table of servers that many connections live on: each measurement has a new server for
- * itself.
+ * Measures servers with many open connections. Each measurement starts a new server.
  *
- * `measure({ server, row, bytesPerConnection })` gives the slice; the bytes are those of RSS and of
- * the heap, after garbage collection, with the connections less without them.
+ * `measure({ server, row, bytesPerConnection })` returns the result. `bytesPerConnection` has the
+ * growth of RSS and heap per connection, after garbage collection.
  */
-function measureResidents (options) {
+function measureOpenConnections (options) {
   return measurePairs(options.rows, options.against, (rows) => measureRows({ ...options, rows }))
 }
 
@@ -23,7 +22,7 @@ function measureRows ({ load, rows, rounds, connections, measure }) {
     const open = (count) => load.ask('open', { group: row.name, target: server.target, count })
     const close = () => load.ask('close', { group: row.name })
     try {
-      // What is loaded and compiled once is none of a connection's.
+      // Warm up, so that lazily loaded and compiled code is not attributed to the connections.
       await open(WARM_UP_CONNECTIONS)
       await close()
       const before = await server.memory()
@@ -42,4 +41,4 @@ function measureRows ({ load, rows, rounds, connections, measure }) {
   return measureInTurn({ rows, rounds, open: () => {}, measure: live })
 }
 
-module.exports = { measureResidents }
+module.exports = { measureOpenConnections }

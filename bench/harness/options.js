@@ -2,15 +2,16 @@
 
 const { parseArgs } = require('node:util')
 
-const USAGE = `npm run bench -- [workload …] [--quick] [--json] [--against CHECKOUT]
+const USAGE = `npm run bench -- [workload …] [--short | --quick] [--json] [--against CHECKOUT]
 
---quick  fewer and shorter slices, fewer connections: about three minutes
---json   one JSON document in place of the tables (npm run --silent bench -- --json)
---against CHECKOUT   only this library: the built checkout in that folder against this one, in pairs
+--short             fewer launches and shorter slices: a third of the time, with more noise
+--quick             a smoke test with fewer connections, whose figures are not meaningful
+--json              print one JSON document (npm run --silent bench -- --json)
+--against CHECKOUT  compare this checkout with another built checkout, instead of other libraries
 
 workloads and groups:`
 
-/** What lasts how long. */
+/** The default mode. `freshRounds` applies where each measurement starts its own process. */
 const FULL = {
   quick: false,
   launches: 5,
@@ -22,10 +23,26 @@ const FULL = {
   quietSliceMs: 400,
   timerSliceMs: 3000,
   freshRounds: 3,
-  residents: 10_000,
+  openConnections: 10_000,
   receivers: [1000, 10_000],
-  drops: { clients: 3000, connectedMs: 15_000, awayMs: 2000, sliceMs: 45_000 }
+  drops: { clients: 3000, connectedMs: 15_000, offlineMs: 2000, warmUpMs: 20_000, sliceMs: 45_000 }
 }
+
+/** The same workloads and connection counts as the default, with fewer repetitions. */
+const SHORT = {
+  ...FULL,
+  launches: 3,
+  rounds: 2,
+  firstSliceMs: 800,
+  warmMs: 30,
+  sliceMs: 200,
+  quietSliceMs: 300,
+  timerSliceMs: 2000,
+  freshRounds: 1,
+  // Long enough for every client to disconnect and recover once.
+  drops: { ...FULL.drops, warmUpMs: 3000, sliceMs: 18_000 }
+}
+
 const QUICK = {
   quick: true,
   launches: 1,
@@ -37,12 +54,12 @@ const QUICK = {
   quietSliceMs: 300,
   timerSliceMs: 1000,
   freshRounds: 1,
-  residents: 2000,
+  openConnections: 2000,
   receivers: [1000],
-  drops: { clients: 200, connectedMs: 1500, awayMs: 1000, sliceMs: 3000 }
+  drops: { clients: 200, connectedMs: 1500, offlineMs: 1000, warmUpMs: 1000, sliceMs: 3000 }
 }
 
-/** Gives what is to be run and how. Throws for what is not known, with all that is. */
+/** Returns the workloads and the mode. Throws the usage text for an unknown argument. */
 function resolveOptions (parameters, workloads) {
   const usage = `${USAGE} ` +
     `${[...new Set(workloads.flatMap(({ name, groups }) => [name, ...groups]))].join(', ')}`
@@ -52,6 +69,7 @@ function resolveOptions (parameters, workloads) {
       args: parameters,
       allowPositionals: true,
       options: {
+        short: { type: 'boolean' },
         quick: { type: 'boolean' },
         json: { type: 'boolean' },
         against: { type: 'string' }
@@ -64,7 +82,7 @@ function resolveOptions (parameters, workloads) {
   const wanted = (name) =>
     workloads.filter((workload) => workload.name === name || workload.groups.includes(name))
   const unknown = positionals.find((name) => wanted(name).length === 0)
-  if (unknown !== undefined) throw new Error(`there is no workload ${unknown}\n\n${usage}`)
+  if (unknown !== undefined) throw new Error(`unknown workload: ${unknown}\n\n${usage}`)
   return {
     workloads:
       positionals.length === 0
@@ -72,9 +90,14 @@ function resolveOptions (parameters, workloads) {
         : workloads.filter((workload) =>
           positionals.some((name) => wanted(name).includes(workload))
         ),
-    mode: { ...(values.quick ? QUICK : FULL), against: values.against },
+    mode: { ...selectMode(values), against: values.against },
     json: values.json ?? false
   }
+}
+
+function selectMode ({ quick, short }) {
+  if (quick) return QUICK
+  return short ? SHORT : FULL
 }
 
 module.exports = { resolveOptions }

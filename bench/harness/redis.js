@@ -11,8 +11,7 @@ const { commandExists } = require('./command-exists')
 const START_TIMEOUT_MS = 10_000
 
 /**
- * A redis-server of its own that keeps nothing. Rejects when there is none on the PATH, or it does
- * not start.
+ * Starts a Redis server without persistence. Rejects if it is not on the PATH or fails to start.
  */
 async function startRedis () {
   if (!commandExists('redis-server')) throw new Error('redis-server is not on the PATH')

@@ -3,14 +3,15 @@
 const { median, spread } = require('./statistics')
 const { startServer } = require('./server')
 
-/** Above it a process has no time left. */
+/** A process that uses this share of a core is considered saturated. */
 const FULL_CORE = 0.9
 
 /**
- * Measures rows in turn, round after round, and compares each with the first one of the same round.
+ * Measures the rows alternately for several rounds, and compares each with the first row of the
+ * same round.
  *
- * `open(row)` comes once for each, `measure(row)` once a round; a row that fails is left out by
- * name. Throws when that is the first row, as there is nothing to compare with then.
+ * Calls `open(row)` once and `measure(row)` once per round. A row that fails is reported in
+ * `leftOut`. If the first row fails there is no baseline, so this function throws.
  */
 async function measureInTurn ({ rows, rounds, open, measure }) {
   const leftOut = []
@@ -50,9 +51,8 @@ async function measureInTurn ({ rows, rounds, open, measure }) {
 /**
  * Measures a table `launches` times. `measure` starts new processes each time.
  *
- * A process keeps the speed that it happens to start with, so two launches of the same code differ
- * by more than two slices of one launch. A ratio is the median of the launches, and its spread is
- * theirs.
+ * Two processes that run the same code differ in speed by more than two slices of one process do.
+ * The reported ratio is therefore the median of the launches, and the spread is their range.
  */
 async function measureLaunches (launches, measure) {
   const measured = []
@@ -69,7 +69,7 @@ async function measureLaunches (launches, measure) {
   }
 }
 
-/** The medians of measurements of one row, slices or launches. */
+/** Returns the medians of one row's slices or launches. */
 function summarize (measured, ratios) {
   const medianOf = (read) =>
     measured.every((one) => read(one) !== undefined) ? median(measured.map(read)) : undefined
@@ -91,13 +91,10 @@ function summarize (measured, ratios) {
   }
 }
 
-/**
- * Starts a server for each row, and stops them all behind `work`, which asks for the server of a
- * row.
- */
+/** Starts a server for each row, calls `work(serverOf)`, and then stops the servers. */
 async function withServers (rows, work) {
   const started = new Map(rows.map((row) => [row, startServer(row)]))
-  // Who did not start is told when its server is asked for.
+  // A startup error is thrown later, by `serverOf(row)`, so that it affects only that row.
   const settled = await Promise.allSettled(started.values())
   try {
     return await work((row) => started.get(row))

@@ -14,7 +14,9 @@ const QUIET_CPU = 0.05
 const QUIET_STEP_MS = 100
 const QUIET_TIMEOUT_MS = 15_000
 
-/** One server of one peer: a process, or several nodes. */
+let serversStarted = 0
+
+/** The server of one row: a single process, or several nodes. */
 class Server {
   #children
   target
@@ -24,7 +26,7 @@ class Server {
     this.target = target
   }
 
-  /** Of all its processes. */
+  /** Returns the total CPU time of its processes. */
   async usage () {
     const usages = await Promise.all(this.#children.map((child) => child.ask('usage')))
     return {
@@ -37,16 +39,15 @@ class Server {
     return this.#children[0].ask('memory')
   }
 
-  /** Subscribes all of its connections, where that is its task. */
+  /** Subscribes all connections to topics. Only for the `subscribe` task. */
   subscribe () {
     return this.#children[0].ask('subscribe')
   }
 
   /**
-   * Resolves when the server has nothing more to do: connections of the last slice are let go of,
-   * for example.
+   * Resolves when the server is idle, for example after cleaning up the last slice's connections.
    */
-  async becomeQuiet () {
+  async waitUntilIdle () {
     const deadline = performance.now() + QUIET_TIMEOUT_MS
     for (let before = await this.usage(); performance.now() < deadline;) {
       await new Promise((resolve) => setTimeout(resolve, QUIET_STEP_MS))
@@ -54,28 +55,28 @@ class Server {
       if (cpuShare(before, after) < QUIET_CPU) return
       before = after
     }
-    throw new Error('the server is not quiet where it should be')
+    throw new Error('the server did not become idle')
   }
 
-  /** Keeps many messages, where that is its task. Resolves with their number. */
+  /** Fills the message history, and resolves with the message count. Only for the `keep` task. */
   keep () {
     return this.#children[0].ask('keep')
   }
 
-  /** Resolves with the publications that arrive each second at the last process from the first. */
-  async carry (count) {
+  /** Publishes from the first node, and resolves with the messages per second at the last. */
+  async measurePublish (count) {
     const arrived = this.#children.at(-1).ask('receive', count)
     await this.#children[0].ask('publish', count)
     return arrived
   }
 
-  /** Closes it as a deploy does, and leaves the publications to another one. */
+  /** Shuts down gracefully, as in a deployment. The server `next` continues publishing. */
   async replaceBy (next) {
     await next.#children[0].ask('publishFrom', await this.#children[0].ask('end'))
   }
 
-  /** Resolves with the speed at which the first process adds and reads kept messages. */
-  useLog (count) {
+  /** Resolves with the append and read throughput of the first node's log. */
+  measureLog (count) {
     return this.#children[0].ask('log', count)
   }
 
@@ -85,19 +86,22 @@ class Server {
 }
 
 /**
- * `nodes`: the options of each process, in addition to those of all; the first one takes orders,
- * the last one has the connections. Rejects with the reason when the peer is not installed, or
- * cannot start.
+ * Starts the server of a row. Rejects if its library is not installed or cannot start.
+ *
+ * `nodes` has extra options for each process. The first process receives the triggers of a fan-out,
+ * and the clients connect to the last.
  */
 async function startServer ({
   server, options, runtime = 'node', socketIo = false, joins = false, nodes = [{}], relays = false
 }) {
   if (runtime === 'bun' && !existsSync(BUN)) throw new Error('Bun is not installed')
+  // The rows of a table share one Redis, and must not spend time on each other's messages.
+  const redisPrefix = `${++serversStarted}:`
   const children = nodes.map((node) => {
     const parameters = [
       join(BENCH, 'servers/main.js'),
       server,
-      JSON.stringify({ ...options, ...node })
+      JSON.stringify({ ...options, ...node, redisPrefix })
     ]
     return runtime === 'bun'
       ? new Child(BUN, parameters)
@@ -114,11 +118,11 @@ async function startServer ({
     const ports = (await Promise.all(children.map((child) => child.ready()))).map(
       ({ port }) => port
     )
-    // Not from the start: the servers of a table start together, and have both cores for it.
+    // Pinned only now, so that the servers of a table can use all cores while they start.
     for (const child of children) await child.pin(SERVER_CORE)
     return new Server(children, {
       port: ports.at(-1),
-      orderPort: ports[0],
+      triggerPort: ports[0],
       socketIo,
       joins,
       path: socketIo ? '/socket.io/?EIO=4&transport=websocket' : '/ws'

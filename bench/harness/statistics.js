@@ -4,7 +4,7 @@ function median (values) {
   return percentile(Float64Array.from(values).sort(), 0.5)
 }
 
-/** Of values that are sorted. */
+/** Returns an interpolated percentile. The values must be sorted, and `share` is from 0 to 1. */
 function percentile (sorted, share) {
   if (sorted.length === 0) return NaN
   const position = (sorted.length - 1) * share

@@ -8,13 +8,13 @@ const { measureInTurn, measureLaunches, withServers } = require('./rounds')
 const WARM_UP_CONNECTIONS = 1000
 
 /**
- * Measures one table: a server for each row, and what the load does with it, in turns; and again
- * with new servers.
+ * Measures one table. It starts a server for each row, applies the load to each in alternating
+ * slices, and repeats that with new processes.
  *
- * `ask(row, target)` gives the load's command and its argument. With `keepOpen: false` the
- * connections of a row are there only in its own slice, because those of all rows would be too
- * many. With `isCpu` a row's value is the server's CPU time of a message, in µs: that is steady
- * when other processes are busy.
+ * `ask(row, target)` returns the load generator's command and its argument. With `keepOpen: false`
+ * a row's connections are open only during its own slice, for tables that would otherwise need too
+ * many. With `isCpu` the value is the server's CPU time per message in µs, which other processes
+ * affect less than throughput. `warmUpMs` overrides the length of the unmeasured first slice.
  */
 function measureTable (options) {
   const { launches = options.mode.launches } = options
@@ -32,7 +32,8 @@ function measureRows ({
   keepOpen = true,
   rounds = mode.rounds,
   isCpu = false,
-  sliceMs = mode.sliceMs
+  sliceMs = mode.sliceMs,
+  warmUpMs = Math.max(mode.firstSliceMs, sliceMs)
 }) {
   return withServers(rows, async (serverOf) => {
     const open = async (row, count) => {
@@ -41,7 +42,7 @@ function measureRows ({
     }
     const close = async (row) => {
       await load.ask('close', { group: row.name })
-      await (await serverOf(row)).becomeQuiet()
+      await (await serverOf(row)).waitUntilIdle()
     }
     const runSlice = async (row, measureMs = sliceMs) => {
       const server = await serverOf(row)
@@ -63,7 +64,7 @@ function measureRows ({
     }
     const runAlone = async (row, count) => {
       await open(row, count)
-      await (await serverOf(row)).becomeQuiet()
+      await (await serverOf(row)).waitUntilIdle()
       const result = await runSlice(row)
       await close(row)
       return result
@@ -72,11 +73,11 @@ function measureRows ({
       return await measureInTurn({
         rows,
         rounds,
-        // Besides, the compilers of both ends do their work here.
+        // The unmeasured first slice lets the JIT compilers of server and load generator finish.
         open: async (row) => {
           if (!keepOpen) return runAlone(row, Math.min(connections, WARM_UP_CONNECTIONS))
           await open(row, connections)
-          await runSlice(row, Math.max(mode.firstSliceMs, sliceMs))
+          await runSlice(row, warmUpMs)
         },
         measure: (row) => keepOpen ? runSlice(row) : runAlone(row, connections)
       })

@@ -3,7 +3,7 @@
 const NOTEWORTHY_SHARE = 0.1
 const MAX_REASON_LENGTH = 120
 
-/** The text of one workload's table. */
+/** Formats one table for the terminal. */
 function formatTable (table) {
   const { title, better, unit, rows, leftOut } = table
   const columns = [
@@ -28,26 +28,26 @@ function formatTable (table) {
     ...rows.map((row) => columns.map(([, read]) => read(row) ?? ''))
   ]
   return [
-    `${title} (ratios to ${rows[0]?.name ?? 'nothing'}: ${better} is better)`,
+    `${title} (baseline: ${rows[0]?.name ?? 'none'}; ${better} is better)`,
     ...alignColumns(lines).map((cells) => `  ${cells.join('  ')}`.trimEnd()),
     ...(table.othersCpu >= NOTEWORTHY_SHARE
-      ? [`  meanwhile other processes took ${formatShare(table.othersCpu)} of a core`]
+      ? [`  other processes used ${formatShare(table.othersCpu)} of a core`]
       : []),
-    ...leftOut.map(({ name, reason }) => `  left out: ${name}: ${shorten(reason)}`)
+    ...leftOut.map(({ name, reason }) => `  skipped: ${name}: ${shorten(reason)}`)
   ].join('\n')
 }
 
 function formatNote ({ note, noise, loadWasLimit }) {
   return [
     note,
-    noise ? 'the noise' : undefined,
-    loadWasLimit ? 'the load generator was the limit: at least this' : undefined
+    noise ? 'shows the noise' : undefined,
+    loadWasLimit ? 'limited by the load generator' : undefined
   ]
     .filter(Boolean)
     .join('; ')
 }
 
-/** An error of ours may name all that would have been right. */
+/** Some errors list every valid option, which would not fit on a line. */
 function shorten (reason) {
   return reason.length > MAX_REASON_LENGTH ? `${reason.slice(0, MAX_REASON_LENGTH)}…` : reason
 }
@@ -57,19 +57,16 @@ function formatRatio (ratio) {
 }
 
 function formatShare (share) {
-  return share === undefined ? undefined : `${Math.round(share * 100)} %`
+  return share === undefined ? undefined : `${Math.round(share * 100)}%`
 }
 
-/** Three digits that say something. */
+/** Rounds to three significant digits, or four from 1,000 up. */
 function formatFigure (value) {
   if (value === undefined) return undefined
   return Number(value.toPrecision(value >= 1000 ? 4 : 3)).toLocaleString('en')
 }
 
-/**
- * Cells of one width in each column: the first one and those without a head to the left, figures to
- * the right.
- */
+/** Pads the cells of each column to one width. Text is left-aligned, and figures right-aligned. */
 function alignColumns (lines) {
   const widths = lines[0].map((_, column) => Math.max(...lines.map((line) => line[column].length)))
   const isText = (column) => column === 0 || lines[0][column] === ''
@@ -80,4 +77,4 @@ function alignColumns (lines) {
   )
 }
 
-module.exports = { alignColumns, formatFigure, formatRatio, formatShare, formatTable }
+module.exports = { formatFigure, formatRatio, formatShare, formatTable }

@@ -4,18 +4,15 @@ const net = require('node:net')
 const { maskedFrame } = require('./frames')
 
 const KEY = 'dGhlIHNhbXBsZSBub25jZQ=='
-/** The reason when the server has sent its FIN. */
+/** The reason passed to `onEnd` when the server has sent its FIN. */
 const ENDED = 'the server closed the connection'
 const CONNECTIONS_PER_ADDRESS = 10_000
 const JOIN = maskedFrame('text', Buffer.from('{"event":"open","ref":"1"}'))
 
-// One for all sockets: what was read is looked at before the next read.
+// All sockets share one buffer, because each read is processed before the next.
 const readBuffer = Buffer.allocUnsafeSlow(64 * 1024)
 
-/**
- * One raw socket. `onBytes(buffer, length)` sees what comes, `onEnd(reason)` that nothing more
- * will.
- */
+/** A raw TCP client. It calls `onBytes(buffer, length)` for data and `onEnd(reason)` on close. */
 class Client {
   onBytes = undefined
   onEnd = undefined
@@ -29,7 +26,7 @@ class Client {
       noDelay: true,
       onread: { buffer: readBuffer, callback: (length) => this.#read(length) }
     }
-    // Beyond these the ephemeral ports of one address could run out.
+    // Use further loopback addresses, so that ephemeral ports do not run out.
     if (number >= CONNECTIONS_PER_ADDRESS) {
       options.localAddress = `127.0.0.${1 + Math.floor(number / CONNECTIONS_PER_ADDRESS)}`
     }
@@ -38,7 +35,7 @@ class Client {
     this.#socket.on('end', () => this.#end(ENDED))
   }
 
-  /** False when the socket has to catch up. */
+  /** Returns false if the socket has had to buffer the bytes. */
   write (bytes) {
     return this.#socket.write(bytes)
   }
@@ -48,7 +45,7 @@ class Client {
     this.#socket.resetAndDestroy()
   }
 
-  /** Hangs up in the usual way. */
+  /** Closes with a FIN, whereas `destroy` sends a reset. */
   end () {
     this.onEnd = undefined
     this.#socket.destroy()
@@ -72,29 +69,29 @@ function upgradeRequest (path) {
 }
 
 /**
- * Resolves with a client behind its 101, and behind socket.io's own greetings where those are asked
- * for. `credentials`: what socket.io's client sends with its greeting. `early`: the bytes that came
- * behind the 101 until then.
+ * Resolves with a client after the 101 response, and after socket.io's handshake or a join if the
+ * target needs one. `credentials` is the payload of socket.io's CONNECT packet. `client.early` has
+ * the bytes that have arrived since the 101.
  */
 function openClient ({ port, path, socketIo = false, joins = false, credentials }, number) {
   return new Promise((resolve, reject) => {
     const client = new Client(port, number)
     let text = ''
-    let greeted = false
+    let isHandshakeSent = false
     client.onEnd = (reason) =>
       reject(new Error(`${reason}, after ${JSON.stringify(text.slice(0, 200))}`))
     client.onBytes = (buffer, length) => {
       text += buffer.latin1Slice(0, length)
       const end = text.indexOf('\r\n\r\n')
       if (end < 0) return
-      if (!text.startsWith('HTTP/1.1 101 ')) return client.onEnd('no 101')
-      if (socketIo && !greeted && text.indexOf('0{', end) > 0) {
-        greeted = true
+      if (!text.startsWith('HTTP/1.1 101 ')) return client.onEnd('the upgrade was rejected')
+      if (socketIo && !isHandshakeSent && text.indexOf('0{', end) > 0) {
+        isHandshakeSent = true
         client.write(maskedFrame('text', Buffer.from(`40${JSON.stringify(credentials) ?? ''}`)))
       }
       if (socketIo && text.indexOf('40{', end) < 0) return
-      if (joins && !greeted) {
-        greeted = true
+      if (joins && !isHandshakeSent) {
+        isHandshakeSent = true
         client.write(JOIN)
       }
       if (joins && !text.endsWith('"result":null}')) return

@@ -2,23 +2,23 @@
 
 const { openClient } = require('./client')
 
-const OPENING_AT_ONCE = 256
+const CONCURRENT_OPENS = 256
 
 /**
- * Opens `count` clients of one server, some at once, and before them one that orders where another
- * node takes orders.
+ * Opens `count` clients, a limited number at a time. If another node receives the triggers, the
+ * result starts with an extra client that is connected to that node.
  */
 async function openClients (target, count) {
-  const isOrderedElsewhere = target.orderPort !== target.port
-  const clients = isOrderedElsewhere
-    ? [await openClient({ ...target, port: target.orderPort })]
+  const hasTriggerNode = target.triggerPort !== target.port
+  const clients = hasTriggerNode
+    ? [await openClient({ ...target, port: target.triggerPort })]
     : []
   let started = 0
   const open = async () => {
     while (started < count) clients.push(await openClient(target, started++))
   }
   try {
-    await Promise.all(Array.from({ length: Math.min(OPENING_AT_ONCE, count) }, open))
+    await Promise.all(Array.from({ length: Math.min(CONCURRENT_OPENS, count) }, open))
   } catch (error) {
     closeClients(clients)
     throw error

@@ -3,8 +3,8 @@
 const { Receiver } = require('./receiver')
 const { Slice } = require('./slice')
 
-/** Each client sends a burst, waits for its answer, and so on. */
-async function measureEcho (clients, { count, request, answer }, times) {
+/** Each client repeatedly sends a burst and waits for all of its responses. */
+async function measureEcho (clients, { count, request, response }, times) {
   const slice = new Slice()
   for (const client of clients) {
     let beganAtMs
@@ -12,15 +12,15 @@ async function measureEcho (clients, { count, request, answer }, times) {
       beganAtMs = slice.begin()
       if (beganAtMs !== undefined) client.write(request)
     }
-    const onWhole = () => {
+    const onComplete = () => {
       slice.end(beganAtMs)
       send()
     }
-    new Receiver(client, { answer, onWhole, onWrong: (error) => slice.fail(error) }).start()
+    new Receiver(client, { response, onComplete, onError: (error) => slice.fail(error) }).start()
     send()
   }
-  const { turnsPerSecond, latencyMicroseconds, loadCpu } = await slice.measure(times)
-  return { latencyMicroseconds, loadCpu, value: turnsPerSecond * count }
+  const { roundTripsPerSecond, latencyMicroseconds, loadCpu } = await slice.measure(times)
+  return { latencyMicroseconds, loadCpu, value: roundTripsPerSecond * count }
 }
 
 module.exports = { measureEcho }

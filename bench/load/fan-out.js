@@ -5,41 +5,42 @@ const { Receiver } = require('./receiver')
 const { Slice } = require('./slice')
 
 /**
- * The first client orders `count` messages for each, and again when half of them have come: so the
- * server finds its next order when it is done with one, and is not idle while the last messages are
- * read. Without a `message` to compare them with, they are only counted. With `isAcross` the first
- * client is on another node than the others, and is told nothing.
+ * The first client triggers a broadcast of `count` messages. It sends the next trigger when half of
+ * them have arrived, so that the server is not idle while the rest is read.
+ *
+ * Without an expected `message`, frames are only counted. With `isAcross` the first client is on
+ * another node and receives nothing.
  */
 async function measureFanOut (clients, { request, message, count }, times, isAcross = false) {
   const slice = new Slice()
   const receivers = isAcross ? clients.slice(1) : clients
-  const ordered = receivers.length * count
+  const expected = receivers.length * count
   const beganAtMs = []
   let waiting = 0
-  const order = () => {
+  const trigger = () => {
     const now = slice.begin()
     if (now === undefined) return
     beganAtMs.push(now)
-    waiting += ordered
+    waiting += expected
     clients[0].write(request)
   }
-  const onWhole = () => {
-    if (waiting === 0) return slice.fail(new Error('more came than was ordered'))
+  const onComplete = () => {
+    if (waiting === 0) return slice.fail(new Error('received more messages than were triggered'))
     waiting--
     slice.count()
-    if (waiting % ordered === 0) slice.end(beganAtMs.shift())
-    if (waiting === ordered >> 1) order()
+    if (waiting % expected === 0) slice.end(beganAtMs.shift())
+    if (waiting === expected >> 1) trigger()
   }
   const Counter = message === undefined ? FrameReceiver : Receiver
   for (const client of receivers) {
     new Counter(client, {
-      answer: message,
+      response: message,
       endless: true,
-      onWhole,
-      onWrong: (error) => slice.fail(error)
+      onComplete,
+      onError: (error) => slice.fail(error)
     }).start()
   }
-  order()
+  trigger()
   const { countedPerSecond, latencyMicroseconds, loadCpu } = await slice.measure(times)
   return { latencyMicroseconds, loadCpu, value: countedPerSecond }
 }

@@ -3,26 +3,26 @@
 const TEXT = 0x81
 
 /**
- * Counts text frames whose bytes differ, such as those with a position. Calls `onWhole` for each,
- * and `onWrong` with an error when another frame comes or the connection ends.
+ * Counts text frames whose content varies, such as messages with a position. Calls `onComplete` for
+ * each, and `onError` for any other frame or when the connection closes.
  */
 class FrameReceiver {
   #client
-  #onWhole
-  #onWrong
+  #onComplete
+  #onError
   #head = []
-  /** Bytes of the payload that have not come yet. */
+  /** The payload bytes of the current frame that have not arrived yet. */
   #left = 0
 
-  constructor (client, { onWhole, onWrong }) {
+  constructor (client, { onComplete, onError }) {
     this.#client = client
-    this.#onWhole = onWhole
-    this.#onWrong = onWrong
+    this.#onComplete = onComplete
+    this.#onError = onError
   }
 
   start () {
     this.#client.onBytes = (buffer, length) => this.#receive(buffer, length)
-    this.#client.onEnd = (reason) => this.#onWrong(new Error(reason))
+    this.#client.onEnd = (reason) => this.#onError(new Error(reason))
   }
 
   #receive (buffer, length) {
@@ -30,7 +30,7 @@ class FrameReceiver {
       if (this.#left === 0) {
         this.#head.push(buffer[at++])
         const [first, short, high, low] = this.#head
-        if (first !== TEXT) return this.#onWrong(new Error('a frame is no whole text'))
+        if (first !== TEXT) return this.#onError(new Error('expected an unfragmented text frame'))
         if (short === undefined || (short === 126 && low === undefined)) continue
         this.#left = short === 126 ? high * 256 + low : short
         this.#head = []
@@ -38,7 +38,7 @@ class FrameReceiver {
       const taken = Math.min(this.#left, length - at)
       at += taken
       this.#left -= taken
-      if (this.#left === 0) this.#onWhole()
+      if (this.#left === 0) this.#onComplete()
     }
   }
 }

@@ -3,7 +3,7 @@
 const OPCODES = { text: 1, binary: 2, close: 8 }
 const MASK = Buffer.from([0x37, 0xfa, 0x21, 0x3d])
 
-/** A whole frame as a client sends it. */
+/** Returns a masked frame, as a client sends it. */
 function maskedFrame (opcode, payload) {
   const masked = Buffer.from(payload)
   for (let index = 0; index < masked.length; index++) masked[index] ^= MASK[index & 3]
@@ -12,7 +12,7 @@ function maskedFrame (opcode, payload) {
   return Buffer.concat([head, MASK, masked])
 }
 
-/** A whole frame as a server sends it. */
+/** Returns an unmasked frame, as a server sends it. */
 function plainFrame (opcode, payload) {
   return Buffer.concat([frameHead(opcode, payload.length), payload])
 }

@@ -1,25 +1,25 @@
 'use strict'
 
-const { answerParent } = require('../harness/control')
-const { measureComeBack } = require('./replay')
+const { serveParent } = require('../harness/control')
+const { measureReplay } = require('./replay')
 const { closeClients, openClients } = require('./clients')
 const { measureEcho } = require('./echo')
 const { measureFanOut } = require('./fan-out')
-const { buildBurst, buildClose, buildJsonOrder, buildOrder } = require('./messages')
+const { buildBurst, buildClose, buildJsonTrigger, buildTrigger } = require('./messages')
 const { measureQuiet } = require('./quiet')
 const { buildRequests } = require('./requests')
 const { measureSetUp } = require('./set-up')
 const { measureStream } = require('./stream')
-const { measureDeploy, measureDrops, openVisitors } = require('./subscribers')
+const { measureDeploy, measureDrops, openSubscribers } = require('./subscribers')
 
 const FLOOD_BURST = 256
 
-/** Clients by the name of who is measured. */
+/** The open clients, by row name. */
 const groups = new Map()
-/** Those of a server that is going to be replaced. */
-let visitors
+/** The clients of the server that `deploy` will replace. */
+let subscribers
 
-answerParent({
+serveParent({
   async open ({ group, target, count }) {
     groups.set(group, await openClients(target, count))
   },
@@ -32,18 +32,18 @@ answerParent({
   requests: ({ group, protocol, inFlight, times }) =>
     measureEcho(groups.get(group), buildRequests(protocol, inFlight), times),
   fanOut: ({ group, socketIo, count, times }) =>
-    measureFanOut(groups.get(group), buildOrder(socketIo, count), times),
+    measureFanOut(groups.get(group), buildTrigger(socketIo, count), times),
   across: ({ group, socketIo, count, times }) =>
-    measureFanOut(groups.get(group), buildOrder(socketIo, count), times, true),
+    measureFanOut(groups.get(group), buildTrigger(socketIo, count), times, true),
   kept: ({ group, count, times }) =>
-    measureFanOut(groups.get(group), { ...buildOrder(false, count), message: undefined }, times),
+    measureFanOut(groups.get(group), { ...buildTrigger(false, count), message: undefined }, times),
   joined: ({ group, count, times }) =>
-    measureFanOut(groups.get(group), buildJsonOrder(count), times),
-  comeBack: ({ target, clients, count }) =>
-    measureComeBack(target, { ...buildOrder(false, count), clients }),
-  drops: async (options) => measureDrops(await openVisitors(options), options),
-  async visit (options) { visitors = await openVisitors(options) },
-  deploy: (options) => measureDeploy(visitors, options),
+    measureFanOut(groups.get(group), buildJsonTrigger(count), times),
+  replay: ({ target, clients, count }) =>
+    measureReplay(target, { ...buildTrigger(false, count), clients }),
+  drops: async (options) => measureDrops(await openSubscribers(options), options),
+  async subscribe (options) { subscribers = await openSubscribers(options) },
+  deploy: (options) => measureDeploy(subscribers, options),
   quiet: ({ group, times }) =>
     measureQuiet(
       groups.get(group),
@@ -53,7 +53,7 @@ answerParent({
   setUp: ({ target, times }) =>
     measureSetUp(target, { ...buildBurst('text', 1), close: buildClose() }, times),
   stream: ({ group, times }) =>
-    measureStream(groups.get(group), buildOrder(false, 1).message, times)
+    measureStream(groups.get(group), buildTrigger(false, 1).message, times)
 })
 
 process.send({ id: 'ready' })

@@ -6,8 +6,8 @@ const BINARY_BYTES = 16 * 1024
 const LARGE_BYTES = 200_000
 
 /**
- * What is echoed: JSON of 80 bytes, the same as an event of socket.io, 16 KiB, or 200 kB. The
- * number makes the messages of a burst differ, and keeps their length.
+ * The echoed payloads: 80 bytes of JSON, the same as a socket.io event, 16 KiB and 200 kB. `number`
+ * makes the messages of a burst differ without changing their length.
  */
 const PAYLOADS = {
   text: { opcode: 'text', build: (number) => Buffer.from(sayMessage(number)) },
@@ -27,19 +27,19 @@ function sayMessage (number) {
   })
 }
 
-/** One write of `count` frames, and the bytes that must come back. */
+/** Returns one write with `count` frames, and the bytes of the expected responses. */
 function buildBurst (payload, count) {
   const { opcode, build } = PAYLOADS[payload]
   const payloads = Array.from({ length: count }, (_, number) => build(number))
   return {
     count,
     request: Buffer.concat(payloads.map((each) => maskedFrame(opcode, each))),
-    answer: Buffer.concat(payloads.map((each) => plainFrame(opcode, each)))
+    response: Buffer.concat(payloads.map((each) => plainFrame(opcode, each)))
   }
 }
 
-/** The frame that orders `count` messages for everybody, and the frame of one of them. */
-function buildOrder (socketIo, count) {
+/** Returns the frame that triggers `count` broadcasts, and the frame of one broadcast. */
+function buildTrigger (socketIo, count) {
   const [request, message] = socketIo
     ? [`42["go",${count}]`, `42["m",${sayMessage(0)}]`]
     : [`go ${count}`, sayMessage(0)]
@@ -51,15 +51,15 @@ function buildOrder (socketIo, count) {
 }
 
 /** Returns the trigger for a route with joins, which accepts only JSON. */
-function buildJsonOrder (count) {
+function buildJsonTrigger (count) {
   const request = JSON.stringify({ event: 'go', count })
   return { count, request: maskedFrame('text', Buffer.from(request)) }
 }
 
-/** The close frame of a client, and the server's. */
+/** Returns a client's close frame and the server's response. */
 function buildClose () {
   const code = Buffer.from([1000 >> 8, 1000 & 0xff])
-  return { request: maskedFrame('close', code), answer: plainFrame('close', code) }
+  return { request: maskedFrame('close', code), response: plainFrame('close', code) }
 }
 
-module.exports = { buildBurst, buildClose, buildJsonOrder, buildOrder, sayMessage }
+module.exports = { buildBurst, buildClose, buildJsonTrigger, buildTrigger, sayMessage }

@@ -5,22 +5,22 @@ const { Slice } = require('./slice')
 
 const PAUSE_MS = 5
 /**
- * Bursts in flight: together just under the 64 KiB that Node reads at once. With more, how long a
- * server stays with one socket is up to TCP's autotuning: the same server showed a median of 80 ms
- * on one connection and 640 ms on another.
+ * The number of bursts in flight. Together they are just under the 64 KiB that Node reads at once.
+ * Above that, TCP autotuning decides how long a server keeps reading one socket, and the median
+ * latency of the same server varies from 80 ms to 640 ms.
  */
 const FLOOD_DEPTH = 2
 
 /**
- * The first client floods; the others send a message, wait for it, and rest. Their 99th percentile
- * is what is measured.
+ * The first client floods the server. The others send one message, wait for its echo, and pause.
+ * The result is the 99th percentile of their latency.
  */
 async function measureQuiet ([flooder, ...others], { flood, single }, times) {
   const flooding = new Slice()
   const quiet = new Slice()
   startFlood(flooder, flood, flooding)
   for (const client of others) startQuiet(client, single, quiet)
-  const [{ turnsPerSecond: bursts }, { latencyMicroseconds, loadCpu }] = await Promise.all([
+  const [{ roundTripsPerSecond: bursts }, { latencyMicroseconds, loadCpu }] = await Promise.all([
     flooding.measure(times),
     quiet.measure(times)
   ])
@@ -31,7 +31,7 @@ async function measureQuiet ([flooder, ...others], { flood, single }, times) {
   }
 }
 
-function startFlood (client, { request, answer }, slice) {
+function startFlood (client, { request, response }, slice) {
   const beganAtMs = []
   const send = () => {
     const now = slice.begin()
@@ -39,30 +39,30 @@ function startFlood (client, { request, answer }, slice) {
     beganAtMs.push(now)
     client.write(request)
   }
-  const onWhole = () => {
+  const onComplete = () => {
     slice.end(beganAtMs.shift())
     send()
   }
   new Receiver(client, {
-    answer,
+    response,
     endless: true,
-    onWhole,
-    onWrong: (error) => slice.fail(error)
+    onComplete,
+    onError: (error) => slice.fail(error)
   }).start()
   for (let burst = 0; burst < FLOOD_DEPTH; burst++) send()
 }
 
-function startQuiet (client, { request, answer }, slice) {
+function startQuiet (client, { request, response }, slice) {
   let beganAtMs
   const send = () => {
     beganAtMs = slice.begin()
     if (beganAtMs !== undefined) client.write(request)
   }
-  const onWhole = () => {
+  const onComplete = () => {
     slice.end(beganAtMs)
     setTimeout(send, PAUSE_MS)
   }
-  new Receiver(client, { answer, onWhole, onWrong: (error) => slice.fail(error) }).start()
+  new Receiver(client, { response, onComplete, onError: (error) => slice.fail(error) }).start()
   send()
 }
 

@@ -1,56 +1,56 @@
 'use strict'
 
-/** One answer of so many is compared byte by byte; the others by length. */
+/** One response in this many is compared byte by byte, and the others only by length. */
 const CHECKED_SHARE = 8
 
 /**
- * Waits for the same bytes again and again, and calls `onWhole` for each time they were there.
+ * Expects the same response repeatedly, and calls `onComplete` each time it has arrived.
  *
- * `onWrong` is called with an error when other bytes come, when the connection ends, and, unless
- * `endless`, when more comes than one answer.
+ * Calls `onError` for unexpected bytes, when the connection closes and, unless `endless` is set,
+ * when a read continues past the end of a response.
  */
 class Receiver {
   #client
-  #answer
+  #response
   #endless
-  #onWhole
-  #onWrong
+  #onComplete
+  #onError
   #received = 0
-  #answers = 0
+  #responses = 0
 
-  constructor (client, { answer, endless = false, onWhole, onWrong }) {
+  constructor (client, { response, endless = false, onComplete, onError }) {
     this.#client = client
-    this.#answer = answer
+    this.#response = response
     this.#endless = endless
-    this.#onWhole = onWhole
-    this.#onWrong = onWrong
+    this.#onComplete = onComplete
+    this.#onError = onError
   }
 
   start () {
     this.#client.onBytes = (buffer, length) => this.#receive(buffer, length)
-    this.#client.onEnd = (reason) => this.#onWrong(new Error(reason))
+    this.#client.onEnd = (reason) => this.#onError(new Error(reason))
   }
 
   #receive (buffer, length) {
-    const answer = this.#answer
+    const response = this.#response
     for (let from = 0; from < length;) {
-      const end = Math.min(answer.length, this.#received + length - from)
+      const end = Math.min(response.length, this.#received + length - from)
       const to = from + end - this.#received
       if (
-        this.#answers % CHECKED_SHARE === 0 &&
-        buffer.compare(answer, this.#received, end, from, to) !== 0
+        this.#responses % CHECKED_SHARE === 0 &&
+        buffer.compare(response, this.#received, end, from, to) !== 0
       ) {
-        return this.#onWrong(new Error('an answer is not what it should be'))
+        return this.#onError(new Error('received an unexpected response'))
       }
       from = to
       this.#received = end
-      if (end < answer.length) return
+      if (end < response.length) return
       if (from < length && !this.#endless) {
-        return this.#onWrong(new Error('more came than was asked for'))
+        return this.#onError(new Error('received more responses than expected'))
       }
       this.#received = 0
-      this.#answers++
-      this.#onWhole()
+      this.#responses++
+      this.#onComplete()
     }
   }
 }

@@ -4,8 +4,8 @@ const { cpuShare, readUsage } = require('../harness/control')
 const { closeClients, openClients } = require('./clients')
 const { FrameReceiver } = require('./frame-receiver')
 
-/** Many clients connect at once, and each asks for `count` messages that it has missed. */
-async function measureComeBack (target, { clients: size, request, count }) {
+/** Connects many clients at once. Each requests a replay of `count` missed messages. */
+async function measureReplay (target, { clients: size, request, count }) {
   const before = readUsage()
   const clients = await openClients(target, size)
   try {
@@ -19,10 +19,10 @@ async function measureComeBack (target, { clients: size, request, count }) {
 
 function receive (client, request, count) {
   return new Promise((resolve, reject) => {
-    const onWhole = () => { if (--count === 0) resolve() }
-    new FrameReceiver(client, { onWhole, onWrong: reject }).start()
+    const onComplete = () => { if (--count === 0) resolve() }
+    new FrameReceiver(client, { onComplete, onError: reject }).start()
     client.write(request)
   })
 }
 
-module.exports = { measureComeBack }
+module.exports = { measureReplay }

@@ -33,7 +33,7 @@ function buildRequests (protocol, count) {
   return {
     count,
     request: toFrames(batch(ids.map(request)), maskedFrame),
-    answer: toFrames(ids.map(response), plainFrame)
+    response: toFrames(ids.map(response), plainFrame)
   }
 }
 

@@ -6,62 +6,57 @@ const { percentile } = require('../harness/statistics')
 const MAX_LATENCIES = 1 << 20
 const SETTLE_TIMEOUT_MS = 20_000
 
-/**
- * What happens in one slice of time: turns that begin and end, until they are told not to begin any
- * more.
- */
+/** One measured interval. It counts round trips and records their latencies. */
 class Slice {
-  #turns = 0
+  #roundTrips = 0
   #counted = 0
   #latencies = new Float64Array(MAX_LATENCIES)
   #timed = 0
-  #underWay = 0
+  #inFlight = 0
   #stopping = false
   #settle
   #settled = new Promise((resolve, reject) => { this.#settle = { resolve, reject } })
 
-  /** Gives when it began, for `end`; undefined when no turn is to begin. */
+  /** Starts a round trip and returns its start time. Returns undefined once the slice is over. */
   begin () {
     if (this.#stopping) return undefined
-    this.#underWay++
+    this.#inFlight++
     return performance.now()
   }
 
   end (beganAtMs) {
     if (this.#timed < MAX_LATENCIES) this.#latencies[this.#timed++] = performance.now() - beganAtMs
-    this.#turns++
-    if (--this.#underWay === 0 && this.#stopping) this.#settle.resolve()
+    this.#roundTrips++
+    if (--this.#inFlight === 0 && this.#stopping) this.#settle.resolve()
   }
 
-  /** Something came that is no turn. */
+  /** Counts a message that is not the end of a round trip. */
   count () {
     this.#counted++
   }
 
-  /** Ends the slice: `measure` rejects. */
+  /** Aborts the slice, so that `measure` rejects. */
   fail (error) {
     this.#stopping = true
     this.#settle.reject(error)
   }
 
-  /**
-   * Counts from behind `warmMs`, for `measureMs`, and waits for the turns that are under way then.
-   */
+  /** Waits `warmMs`, measures for `measureMs`, and then awaits the round trips in flight. */
   async measure ({ warmMs, measureMs }) {
     await this.#pass(warmMs)
-    this.#turns = this.#counted = this.#timed = 0
+    this.#roundTrips = this.#counted = this.#timed = 0
     const before = readUsage()
     await this.#pass(measureMs)
     const after = readUsage()
-    const [turns, counted, seconds] = [
-      this.#turns,
+    const [roundTrips, counted, seconds] = [
+      this.#roundTrips,
       this.#counted,
       (after.atMs - before.atMs) / 1000
     ]
     this.#stopping = true
-    if (this.#underWay > 0) await this.#settleInTime()
+    if (this.#inFlight > 0) await this.#settleInTime()
     return {
-      turnsPerSecond: turns / seconds,
+      roundTripsPerSecond: roundTrips / seconds,
       countedPerSecond: counted / seconds,
       latencyMicroseconds: this.#summarizeLatencies(),
       loadCpu: cpuShare(before, after)
@@ -90,7 +85,7 @@ class Slice {
 
   async #settleInTime () {
     const timer = setTimeout(
-      () => this.fail(new Error('the last answers did not come')),
+      () => this.fail(new Error('the last responses timed out')),
       SETTLE_TIMEOUT_MS
     )
     await this.#settled

@@ -3,16 +3,16 @@
 const { Receiver } = require('./receiver')
 const { Slice } = require('./slice')
 
-/** Counts what comes by itself. */
-async function measureStream (clients, answer, times) {
+/** Counts messages that the server sends unprompted. */
+async function measureStream (clients, response, times) {
   const slice = new Slice()
-  const onWhole = () => slice.count()
+  const onComplete = () => slice.count()
   for (const client of clients) {
     new Receiver(client, {
-      answer,
+      response,
       endless: true,
-      onWhole,
-      onWrong: (error) => slice.fail(error)
+      onComplete,
+      onError: (error) => slice.fail(error)
     }).start()
   }
   const { countedPerSecond, loadCpu } = await slice.measure(times)

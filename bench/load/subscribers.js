@@ -4,75 +4,77 @@ const { cpuShare, readUsage } = require('../harness/control')
 const { percentile } = require('../harness/statistics')
 const { openClient } = require('./client')
 
-const OPENING_AT_ONCE = 256
+const CONCURRENT_OPENS = 256
 const CLOSE = 0x88
-/** The longest wait of a client before it tries again when the server has gone. */
+/** The maximum delay before a client reconnects after the server has closed its connection. */
 const RETRY_MS = 1000
 
-/** Readers of one topic, which come back when they are cut, and tell the server what they have. */
-class Visitors {
-  /** The number of the newest message that any of them has. */
+/** Subscribers of one topic that reconnect with the position of their last message. */
+class Subscribers {
+  /** The number of the newest message that any client has received. */
   newest = 0
   received = 0
   missed = 0
   repeated = 0
-  /** For each return the time from its beginning until the visitor had what was the newest then. */
-  returnsMs = []
-  /** When the server closed the first connection. */
+  /** For each reconnect, the time until the client had caught up with the messages it missed. */
+  recoveriesMs = []
+  /** When the server first closed a connection. */
   closedAt
   isOver = false
-  #visitors
+  #subscribers
 
   constructor (target, count) {
     this.count = count
-    this.#visitors = Array.from({ length: count }, (_, number) => new Visitor(target, number, this))
+    this.#subscribers =
+      Array.from({ length: count }, (_, number) => new Subscriber(target, number, this))
   }
 
   async open () {
-    const left = [...this.#visitors]
+    const left = [...this.#subscribers]
     const open = async () => { while (left.length > 0) await left.pop().open() }
-    await Promise.all(Array.from({ length: OPENING_AT_ONCE }, open))
+    await Promise.all(Array.from({ length: CONCURRENT_OPENS }, open))
     return this
   }
 
-  /** Cuts each of them every `connectedMs`, for `awayMs`, at different times. */
-  cut (connectedMs, awayMs) {
-    for (const [number, visitor] of this.#visitors.entries()) {
-      visitor.cut(connectedMs, awayMs, connectedMs * (1 + number / this.#visitors.length) / 2)
+  /** Disconnects each client for `offlineMs` after every `connectedMs`, at staggered times. */
+  disconnect (connectedMs, offlineMs) {
+    for (const [number, subscriber] of this.#subscribers.entries()) {
+      const firstMs = connectedMs * (1 + number / this.count) / 2
+      subscriber.disconnect(connectedMs, offlineMs, firstMs)
     }
   }
 
-  /** Sends them to the port of another process. Each tenth leaves at once, for `awayMs`. */
-  move (target, awayMs) {
-    for (const [number, visitor] of this.#visitors.entries()) {
-      visitor.target = target
-      if (number % 10 === 0) visitor.leave(awayMs)
+  /** Redirects future connections to `target`. Every tenth client goes offline for `offlineMs`. */
+  move (target, offlineMs) {
+    for (const [number, subscriber] of this.#subscribers.entries()) {
+      subscriber.target = target
+      if (number % 10 === 0) subscriber.leave(offlineMs)
     }
   }
 
-  /** Called for each return. */
-  onReturn = () => {}
+  /** Called each time a client has reconnected and caught up. */
+  onRecovered = () => {}
 
   close () {
     this.isOver = true
-    for (const visitor of this.#visitors) visitor.close()
+    for (const subscriber of this.#subscribers) subscriber.close()
   }
 }
 
-class Visitor {
+class Subscriber {
   target
   #number
   #all
   #client
   #timer
   #text = ''
-  /** The number of the newest message, and its position. */
+  /** The number and the position of the last message received. */
   #last = 0
   #position = ''
-  /** The session of socket.io. */
+  /** The id for socket.io's connection state recovery. */
   #session
-  /** When it began to come back, and the number of the newest message then. */
-  #return
+  /** When the current reconnect began, and the number of the newest message at that time. */
+  #recovery
 
   constructor (target, number, all) {
     this.target = target
@@ -96,13 +98,13 @@ class Visitor {
     client.onBytes = (buffer, length) => this.#read(buffer.latin1Slice(0, length))
     this.#text = ''
     this.#read(client.early)
-    this.#checkReturn()
+    this.#checkRecovered()
   }
 
-  cut (connectedMs, awayMs, firstMs) {
+  disconnect (connectedMs, offlineMs, firstMs) {
     this.#timer = setTimeout(() => {
-      this.leave(awayMs)
-      this.cut(connectedMs, awayMs, awayMs + connectedMs)
+      this.leave(offlineMs)
+      this.disconnect(connectedMs, offlineMs, offlineMs + connectedMs)
     }, firstMs)
   }
 
@@ -111,18 +113,18 @@ class Visitor {
     this.#client?.destroy()
   }
 
-  /** Cuts its connection, and comes back later. */
+  /** Drops the connection, and reconnects after `ms`. */
   leave (ms) {
     this.#client?.destroy()
     this.#client = undefined
     setTimeout(() => {
       if (this.#all.isOver) return
-      this.#return = { beganAt: performance.now(), newest: this.#all.newest }
+      this.#recovery = { beganAt: performance.now(), newest: this.#all.newest }
       this.open().catch(() => this.leave(Math.random() * RETRY_MS))
     }, ms)
   }
 
-  /** Splits what has come into text frames. */
+  /** Splits the received bytes into text frames. */
   #read (bytes) {
     this.#text += bytes
     for (;;) {
@@ -134,11 +136,11 @@ class Visitor {
       const isClose = this.#text.charCodeAt(0) === CLOSE
       this.#text = this.#text.slice(end)
       if (isClose) return this.#client.onEnd()
-      this.#hear(text)
+      this.#receive(text)
     }
   }
 
-  #hear (text) {
+  #receive (text) {
     if (text.startsWith('40')) this.#session = JSON.parse(text.slice(2)).pid
     if (!/^(42\[|\{)/.test(text)) return
     const [, message, position] = text[0] === '{'
@@ -150,50 +152,52 @@ class Visitor {
     this.#last = message.id
     this.#all.newest = Math.max(this.#all.newest, message.id)
     this.#all.received++
-    this.#checkReturn()
+    this.#checkRecovered()
   }
 
-  #checkReturn () {
-    if (this.#return === undefined || this.#last < this.#return.newest) return
-    this.#all.returnsMs.push(performance.now() - this.#return.beganAt)
-    this.#return = undefined
-    this.#all.onReturn()
+  #checkRecovered () {
+    if (this.#recovery === undefined || this.#last < this.#recovery.newest) return
+    this.#all.recoveriesMs.push(performance.now() - this.#recovery.beganAt)
+    this.#recovery = undefined
+    this.#all.onRecovered()
   }
 }
 
-function openVisitors ({ target, clients }) {
-  return new Visitors(target, clients).open()
+function openSubscribers ({ target, clients }) {
+  return new Subscribers(target, clients).open()
 }
 
-/** Cuts the visitors again and again. `value`: the messages that arrive each second. */
-async function measureDrops (visitors, { connectedMs, awayMs, times }) {
+/** Disconnects the clients repeatedly. `value` is the messages received per second. */
+async function measureDrops (subscribers, { connectedMs, offlineMs, times }) {
   const before = readUsage()
-  visitors.cut(connectedMs, awayMs)
+  subscribers.disconnect(connectedMs, offlineMs)
   await new Promise((resolve) => setTimeout(resolve, times.measureMs))
   const after = readUsage()
-  visitors.close()
+  subscribers.close()
   return {
-    value: visitors.received * 1000 / (after.atMs - before.atMs),
+    value: subscribers.received * 1000 / (after.atMs - before.atMs),
     loadCpu: cpuShare(before, after),
-    more: summarize(visitors)
+    more: summarize(subscribers)
   }
 }
 
 /**
- * The server is replaced by that of `target`, where all come back. `value`: ms from the first close
- * until all are there.
+ * Moves the clients to the server at `target`. `value` is the time in ms from the first close until
+ * all have reconnected and caught up.
  */
-async function measureDeploy (visitors, { target, awayMs }) {
-  visitors.move(target, awayMs)
+async function measureDeploy (subscribers, { target, offlineMs }) {
+  subscribers.move(target, offlineMs)
   await new Promise((resolve) => {
-    visitors.onReturn = () => { if (visitors.returnsMs.length === visitors.count) resolve() }
+    subscribers.onRecovered = () => {
+      if (subscribers.recoveriesMs.length === subscribers.count) resolve()
+    }
   })
-  visitors.close()
-  return { value: performance.now() - visitors.closedAt, more: summarize(visitors) }
+  subscribers.close()
+  return { value: performance.now() - subscribers.closedAt, more: summarize(subscribers) }
 }
 
-function summarize ({ received, missed, repeated, returnsMs }) {
-  const sorted = Float64Array.from(returnsMs).sort()
+function summarize ({ received, missed, repeated, recoveriesMs }) {
+  const sorted = Float64Array.from(recoveriesMs).sort()
   return {
     missed,
     missedPercent: missed * 100 / (received + missed),
@@ -203,4 +207,4 @@ function summarize ({ received, missed, repeated, returnsMs }) {
   }
 }
 
-module.exports = { measureDeploy, measureDrops, openVisitors }
+module.exports = { measureDeploy, measureDrops, openSubscribers }

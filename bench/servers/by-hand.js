@@ -2,13 +2,11 @@
 
 const Ajv = require('ajv')
 const { sayMessage } = require('../load/messages')
-const { KEPT_IN_EACH, KEPT_TOPICS, subscribeEach } = require('./topics')
+const { MESSAGES_PER_TOPIC, KEPT_TOPICS, subscribeEach } = require('./topics')
 
 const TIMER_INTERVAL_MS = 1000
 
-/**
- * What one writes on a socket of ws without a framework: for each task a listener for new sockets.
- */
+/** Each task written directly for `ws`. A task returns the listener for new sockets. */
 const TASKS_BY_HAND = {
   echo: () => (socket) => {
     socket.on('message', (data, binary) => socket.send(data, { binary }))
@@ -16,7 +14,7 @@ const TASKS_BY_HAND = {
 
   idle: () => () => {},
 
-  /** Parse, validate, stringify. */
+  /** Parses, validates and serializes each message. */
   json () {
     const validate = new Ajv().compile({
       type: 'object',
@@ -44,15 +42,15 @@ const TASKS_BY_HAND = {
     return (socket) => {
       sockets.add(socket)
       socket.on('close', () => sockets.delete(socket))
-      socket.on('message', (order) => {
-        for (let left = countOrdered(order.toString()); left > 0; left--) {
+      socket.on('message', (trigger) => {
+        for (let left = readTrigger(trigger.toString()); left > 0; left--) {
           for (const each of sockets) each.send(text)
         }
       })
     }
   },
 
-  comeBack () {
+  replay () {
     const texts = Array.from({ length: 100 }, (_, number) => sayMessage(number))
     return (socket) => {
       socket.on('message', () => { for (const text of texts) socket.send(text) })
@@ -63,14 +61,14 @@ const TASKS_BY_HAND = {
     const topics = []
     commands.keep = () => {
       for (let topic = 0; topic < KEPT_TOPICS; topic++) {
-        topics.push(Array.from({ length: KEPT_IN_EACH }, (_, number) => sayMessage(number)))
+        topics.push(Array.from({ length: MESSAGES_PER_TOPIC }, (_, number) => sayMessage(number)))
       }
-      return KEPT_TOPICS * KEPT_IN_EACH
+      return KEPT_TOPICS * MESSAGES_PER_TOPIC
     }
     return () => {}
   },
 
-  /** Who is told of a topic, and for the end of a socket which topics it has. */
+  /** Indexes sockets by topic, and topics by socket for the cleanup on close. */
   subscribe (commands) {
     const sockets = new Set()
     const subscribers = new Map()
@@ -106,9 +104,9 @@ const TASKS_BY_HAND = {
   }
 }
 
-/** How many messages the load wants for everybody: its order is "go 8". */
-function countOrdered (order) {
-  return Number(order.slice(3))
+/** Returns the number of messages that a trigger such as "go 8" asks to broadcast. */
+function readTrigger (trigger) {
+  return Number(trigger.slice(3))
 }
 
-module.exports = { TASKS_BY_HAND, TIMER_INTERVAL_MS, countOrdered }
+module.exports = { TASKS_BY_HAND, TIMER_INTERVAL_MS, readTrigger }

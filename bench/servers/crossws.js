@@ -2,10 +2,10 @@
 
 const { createServer } = require('node:http')
 
-/** crossws on Node, without a framework around it. */
+/** crossws on Node, without a framework. */
 async function start ({ task }) {
   const { default: crossws } = await import('crossws/adapters/node')
-  // No pings while it is measured: the load counts bytes.
+  // The load generator compares every byte, so no ping may arrive during a run.
   const adapter = crossws({ hooks: TASKS[task], idleTimeout: 600 })
   const server = createServer()
   server.on('upgrade', (request, socket, head) => adapter.handleUpgrade(request, socket, head))
@@ -15,7 +15,7 @@ async function start ({ task }) {
 
 const TASKS = {
   echo: {
-    // rawData is text for text frames and a buffer for binary ones.
+    // `rawData` is a string for text frames and a Buffer for binary frames.
     message: (peer, message) => peer.send(message.rawData)
   }
 }

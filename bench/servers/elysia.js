@@ -1,9 +1,9 @@
 'use strict'
 
 const { sayMessage } = require('../load/messages')
-const { countOrdered } = require('./by-hand')
+const { readTrigger } = require('./by-hand')
 
-/** Elysia, to be run by Bun. */
+/** Elysia. Runs on Bun. */
 async function start ({ task }) {
   const { Elysia, t } = await import('elysia')
   const Say = t.Object({ type: t.Literal('say'), id: t.Integer(), text: t.String() })
@@ -12,8 +12,8 @@ async function start ({ task }) {
     echo: { message: (ws, message) => { ws.send(message) } },
     fanOut: {
       open: (ws) => { ws.subscribe('all') },
-      message (_ws, order) {
-        for (let left = countOrdered(order); left > 0; left--) app.server.publish('all', text)
+      message (_ws, trigger) {
+        for (let left = readTrigger(trigger); left > 0; left--) app.server.publish('all', text)
       }
     },
     json: { body: Say, response: Say, message: (ws, message) => { ws.send(message) } }

@@ -6,11 +6,11 @@ const { monitorEventLoopDelay } = require('node:perf_hooks')
 const { createEngine } = require('./ours')
 
 const TOPIC = 'bench'
-const UNDER_WAY = 1_000
+const IN_FLIGHT = 1_000
 const KEEP = { messages: 1_000, ms: 600_000 }
-const TOGETHER = 100
+const BATCH_SIZE = 100
 
-/** An engine without an app: one process publishes, the other one receives. */
+/** An engine without a Fastify app. One process publishes, and the other receives. */
 async function start ({ role, ...broker }, commands) {
   const { engine } = createEngine(createRequire(join(__dirname, '../../package.json')), broker)
   let receive = () => {}
@@ -22,14 +22,14 @@ async function start ({ role, ...broker }, commands) {
   const payload = Buffer.alloc(200, 'x')
 
   commands.publish = async (count) => {
-    for (let left = count; left > 0; left -= UNDER_WAY) {
-      const calls = Array.from({ length: Math.min(left, UNDER_WAY) }, () =>
+    for (let left = count; left > 0; left -= IN_FLIGHT) {
+      const calls = Array.from({ length: Math.min(left, IN_FLIGHT) }, () =>
         engine.publish(TOPIC, payload))
       await Promise.all(calls)
     }
   }
 
-  /** Resolves with the publications a second, when so many have arrived. */
+  /** Resolves with the messages per second, once `count` have arrived. */
   commands.receive = (count) => new Promise((resolve) => {
     let left = count
     let firstAt
@@ -40,7 +40,7 @@ async function start ({ role, ...broker }, commands) {
   })
 
   let number = 0
-  /** Adds so many messages, some of them in one call. Resolves with the messages a second. */
+  /** Appends `count` messages in batches of `length`. Resolves with the messages per second. */
   const append = async (count, length) => {
     const startedAt = performance.now()
     for (let left = count; left > 0; left -= length) {
@@ -50,15 +50,15 @@ async function start ({ role, ...broker }, commands) {
     return count * 1000 / (performance.now() - startedAt)
   }
 
-  /** Adds and reads messages. */
+  /** Measures batched appends, single appends, reads, and the longest event loop delay. */
   commands.log = async (count) => {
     const delay = monitorEventLoopDelay({ resolution: 1 })
     delay.enable()
-    const value = await append(count, TOGETHER)
-    const single = await append(count / TOGETHER, 1)
+    const value = await append(count, BATCH_SIZE)
+    const single = await append(count / BATCH_SIZE, 1)
     const startedAt = performance.now()
-    for (let read = 0; read < count; read += TOGETHER) {
-      await engine.log.read(TOPIC, undefined, TOGETHER)
+    for (let read = 0; read < count; read += BATCH_SIZE) {
+      await engine.log.read(TOPIC, undefined, BATCH_SIZE)
     }
     const reads = count * 1000 / (performance.now() - startedAt)
     delay.disable()

@@ -5,7 +5,7 @@ const fastifyWebsocket = require('@fastify/websocket')
 const { TASKS_BY_HAND } = require('./by-hand')
 const { onRequest, querystring } = require('./set-up')
 
-/** @fastify/websocket, and the rest by hand. */
+/** @fastify/websocket, with handwritten parsing, validation and broadcasting. */
 async function start ({ task }) {
   const app = Fastify()
   app.decorateRequest('user', '')
@@ -18,9 +18,9 @@ async function start ({ task }) {
 }
 
 function greet (socket, request) {
-  const state = { room: request.query.room, said: 0 }
+  const state = { room: request.query.room, received: 0 }
   socket.on('message', (data, binary) => {
-    state.said++
+    state.received++
     socket.send(data, { binary })
   })
 }

@@ -1,22 +1,22 @@
 'use strict'
 
-const { answerParent, readUsage } = require('../harness/control')
+const { serveParent, readUsage } = require('../harness/control')
 
-/** `node servers/main.js ws '{"task":"echo"}'`: one server of one peer, for one task. */
+/** Runs one library's server for one task: `node servers/main.js ws '{"task":"echo"}'`. */
 async function main ([peer, options]) {
   try {
     const { start } = require(`./${peer}.js`)
-    // A task adds those of its own.
+    // A task can add its own commands.
     const commands = { usage: readUsage, memory: readMemory }
     const port = await start(JSON.parse(options), commands)
-    answerParent(commands)
+    serveParent(commands)
     process.send({ id: 'ready', answer: { port } })
   } catch (error) {
     process.send({ id: 'ready', error: error.message.split('\n')[0] })
   }
 }
 
-/** Bytes after garbage collection. */
+/** Returns the memory usage in bytes, after garbage collection. */
 async function readMemory () {
   for (let round = 0; round < 3; round++) {
     global.gc()

@@ -4,11 +4,11 @@ const { createHash } = require('node:crypto')
 const { createServer } = require('node:http')
 const { plainFrame } = require('../load/frames')
 const { sayMessage } = require('../load/messages')
-const { countOrdered } = require('./by-hand')
+const { readTrigger } = require('./by-hand')
 
 /**
- * No WebSocket library at all, and no care: what Node's sockets and the kernel take for a fan-out,
- * whoever frames it.
+ * A fan-out without a WebSocket library or any error handling. It shows the cost of Node's sockets
+ * and the kernel, which every library on Node pays.
  */
 async function start () {
   const sockets = new Set()
@@ -20,8 +20,8 @@ async function start () {
       `Connection: Upgrade\r\nSec-WebSocket-Accept: ${acceptKey(request)}\r\n\r\n`
     )
     sockets.add(socket)
-    socket.on('error', () => {}).on('close', () => sockets.delete(socket)).on('data', (order) => {
-      const all = Buffer.concat(Array(countOrdered(unmask(order))).fill(frame))
+    socket.on('error', () => {}).on('close', () => sockets.delete(socket)).on('data', (trigger) => {
+      const all = Buffer.concat(Array(readTrigger(unmask(trigger))).fill(frame))
       for (const each of sockets) each.write(all)
     })
   })
@@ -35,7 +35,7 @@ function acceptKey ({ headers }) {
     .digest('base64')
 }
 
-/** The text of a short frame that is whole. */
+/** Decodes one complete frame with a payload of less than 126 bytes. */
 function unmask (frame) {
   return Buffer.from(frame.subarray(6))
     .map((byte, index) => byte ^ frame[2 + (index & 3)])

@@ -3,31 +3,31 @@
 const { createRequire } = require('node:module')
 const { join } = require('node:path')
 const { sayMessage } = require('../load/messages')
-const { TIMER_INTERVAL_MS, countOrdered } = require('./by-hand')
+const { TIMER_INTERVAL_MS, readTrigger } = require('./by-hand')
 const { onRequest, querystring } = require('./set-up')
-const { KEPT_IN_EACH, KEPT_TOPICS, publishNumbered, subscribeEach } = require('./topics')
+const { MESSAGES_PER_TOPIC, KEPT_TOPICS, publishNumbered, subscribeEach } = require('./topics')
 
-// What this package is built and tested with, and not the peers' copies.
+// Loaded from the repository root, to get the version that this package is tested with.
 const { Type } = createRequire(join(__dirname, '../../package.json'))('typebox')
 
-/** This package, as its README says. */
+/** This library, from the built checkout at `checkout`. */
 async function start (
   { task, asynchronous = false, plugin = {}, role, checkout = join(__dirname, '../..'), ...broker },
   commands
 ) {
-  const requireOfOurs = createRequire(join(checkout, 'package.json'))
-  const Fastify = requireOfOurs('fastify')
-  const websock = requireOfOurs('fastify-websock')
+  const requireFromCheckout = createRequire(join(checkout, 'package.json'))
+  const Fastify = requireFromCheckout('fastify')
+  const websock = requireFromCheckout('fastify-websock')
   const app = Fastify()
   app.decorateRequest('user', '')
   await app.register(
     websock,
-    { ...plugin, ...createEngine(requireOfOurs, broker) }
+    { ...plugin, ...createEngine(requireFromCheckout, broker) }
   )
-  const { topic } = requireOfOurs('fastify-websock')
-  app.get('/ws', TASKS[task]({ app, asynchronous, commands, role, topic, requireOfOurs }))
+  const { topic } = requireFromCheckout('fastify-websock')
+  app.get('/ws', TASKS[task]({ app, asynchronous, commands, role, topic, requireFromCheckout }))
   await app.listen({ host: '127.0.0.1', port: 0, backlog: 4096 })
-  // An older checkout has no such function.
+  // Older checkouts, which `--against` can load, lack this method.
   await app.websock.engineReady?.()
   if (role === 'receives') {
     app.websock.subscribe('all', {})
@@ -36,26 +36,28 @@ async function start (
   return app.server.address().port
 }
 
-/** Returns the option `engine`, if there is one. */
+/** Returns `{ engine }` if the row uses one, and otherwise no options. */
 function createEngine (
-  requireOfOurs, { redisPort, redisPath, group, hasDatabase, postgresUrl, schema, pollMs }
+  requireFromCheckout,
+  { redisPort, redisPath, redisPrefix, group, hasDatabase, postgresUrl, schema, pollMs }
 ) {
   if (postgresUrl !== undefined) {
-    const { Pool } = requireOfOurs('pg')
-    const { postgresEngine } = requireOfOurs('./dist/engines/postgres-engine.js')
+    const { Pool } = requireFromCheckout('pg')
+    const { postgresEngine } = requireFromCheckout('./dist/engines/postgres-engine.js')
     const pool = new Pool({ connectionString: postgresUrl })
     return { engine: postgresEngine(pool, { schema, pollMs }) }
   }
   if (group !== undefined) {
-    const { localEngine } = requireOfOurs('./dist/engines/local-engine.js')
+    const { localEngine } = requireFromCheckout('./dist/engines/local-engine.js')
     const options = hasDatabase ? [{ Database: require('node:sqlite').DatabaseSync }] : []
     return { engine: localEngine(group, ...options) }
   }
   if (redisPort === undefined && redisPath === undefined) return {}
-  const { createClient } = requireOfOurs('redis')
-  const { redisEngine } = requireOfOurs('./dist/engines/redis-engine.js')
+  const { createClient } = requireFromCheckout('redis')
+  const { redisEngine } = requireFromCheckout('./dist/engines/redis-engine.js')
   const socket = redisPath ? { path: redisPath } : { host: '127.0.0.1', port: redisPort }
-  return { engine: redisEngine(createClient({ socket }).on('error', () => {})) }
+  const client = createClient({ socket }).on('error', () => {})
+  return { engine: redisEngine(client, { prefix: redisPrefix }) }
 }
 
 const Say = Type.Object({ type: Type.Literal('say'), id: Type.Integer(), text: Type.String() })
@@ -78,11 +80,11 @@ const TASKS = {
     }
   }),
 
-  requests ({ app, requireOfOurs }) {
+  requests ({ app, requireFromCheckout }) {
     const { Order, Receipt, z } = require('./request')
-    const { serializerCompiler, validatorCompiler } = requireOfOurs('fastify-type-provider-zod')
-    app.setValidatorCompiler(validatorCompiler)
-    app.setSerializerCompiler(serializerCompiler)
+    const provider = requireFromCheckout('fastify-type-provider-zod')
+    app.setValidatorCompiler(provider.validatorCompiler)
+    app.setSerializerCompiler(provider.serializerCompiler)
     return buildRequestRoute(Order.extend({ event: z.literal('buy') }), Receipt)
   },
 
@@ -99,8 +101,8 @@ const TASKS = {
     onRequest,
     schema: { querystring },
     websocketHandler: {
-      init: ({ query }, ws) => ws.ok({ room: query.room, said: 0 }),
-      handleIn: ({ data }, state, ws) => ws.push(data, { ...state, said: state.said + 1 })
+      init: ({ query }, ws) => ws.ok({ room: query.room, received: 0 }),
+      handleIn: ({ data }, state, ws) => ws.push(data, { ...state, received: state.received + 1 })
     }
   }),
 
@@ -171,7 +173,7 @@ const TASKS = {
     }
   },
 
-  comeBack ({ app, topic }) {
+  replay ({ app, topic }) {
     const all = topic('all', { keep: { messages: 100, ms: 3_600_000 } })
     let since
     app.addHook('onReady', async () => {
@@ -182,7 +184,9 @@ const TASKS = {
     })
     return {
       schema: { websocket: { send: Say } },
-      websocketHandler: { handleIn: async (_order, _state, ws) => { await ws.follow(all, since) } }
+      websocketHandler: {
+        handleIn: async (_trigger, _state, ws) => { await ws.follow(all, since) }
+      }
     }
   },
 
@@ -201,15 +205,15 @@ const TASKS = {
   },
 
   keep ({ app, commands, topic }) {
-    const keep = { messages: KEPT_IN_EACH, ms: 3_600_000 }
+    const keep = { messages: MESSAGES_PER_TOPIC, ms: 3_600_000 }
     commands.keep = async () => {
       for (let name = 0; name < KEPT_TOPICS; name++) {
         const kept = topic(`topic ${name}`, { keep })
-        for (let number = 0; number < KEPT_IN_EACH; number++) {
+        for (let number = 0; number < MESSAGES_PER_TOPIC; number++) {
           await app.websock.broadcast(kept, JSON.parse(sayMessage(number)))
         }
       }
-      return KEPT_TOPICS * KEPT_IN_EACH
+      return KEPT_TOPICS * MESSAGES_PER_TOPIC
     }
     return { schema: { websocket: { send: Say } }, websocketHandler: {} }
   },
@@ -237,12 +241,12 @@ function buildRequestRoute (receive, receipt) {
   }
 }
 
-function buildFanOut (tellAll) {
+function buildFanOut (broadcast) {
   const text = sayMessage(0)
   return {
     init: (_request, { subscribe }) => subscribe('all'),
     handleIn ({ data }) {
-      for (let left = countOrdered(data); left > 0; left--) tellAll(text)
+      for (let left = readTrigger(data); left > 0; left--) broadcast(text)
     }
   }
 }

@@ -1,6 +1,6 @@
 'use strict'
 
-/** What stands before an upgrade in the set-up workload. */
+/** The hook that runs before each upgrade in the `set-up` workload. */
 function onRequest (request, _reply, done) {
   request.user = request.headers.host
   done()

@@ -6,17 +6,19 @@ const { Server } = require('socket.io')
 const { sayMessage } = require('../load/messages')
 const { publishNumbered, subscribeEach } = require('./topics')
 
-/** socket.io over its websocket transport: JSON, but nothing is validated. */
-async function start ({ task, redisPort, redisPath, postgresUrl, schema, role }, commands) {
+/** socket.io with its WebSocket transport. Only the `requests` task validates messages. */
+async function start (
+  { task, redisPort, redisPath, redisPrefix, postgresUrl, schema, role }, commands
+) {
   const server = createServer()
-  // No pings while it is measured: the load counts bytes.
+  // The load generator compares every byte, so no ping may arrive during a run.
   const io = new Server(server, {
     transports: ['websocket'],
     pingInterval: 600_000,
     serveClient: false,
     ...(task === 'drops' && { connectionStateRecovery: {} })
   })
-  if (redisPort !== undefined) await useRedis(io, redisPort)
+  if (redisPort !== undefined) await useRedis(io, redisPort, redisPrefix)
   if (redisPath !== undefined) io.adapter(require('@socket.io/cluster-adapter').createAdapter())
   if (postgresUrl !== undefined) await usePostgres(io, postgresUrl, schema)
   io.on('connection', TASKS[task](io, commands, role))
@@ -24,14 +26,14 @@ async function start ({ task, redisPort, redisPath, postgresUrl, schema, role },
   return server.address().port
 }
 
-/** Resolves when it is subscribed. */
-async function useRedis (io, port) {
+/** Resolves when the adapter has subscribed. */
+async function useRedis (io, port, key) {
   const { createAdapter } = require('@socket.io/redis-adapter')
   const { createClient } = require('redis')
   const publisher = createClient({ socket: { host: '127.0.0.1', port } }).on('error', () => {})
   const subscriber = publisher.duplicate().on('error', () => {})
   await Promise.all([publisher.connect(), subscriber.connect()])
-  io.adapter(createAdapter(publisher, subscriber))
+  io.adapter(createAdapter(publisher, subscriber, { key }))
   await subscriber.ping()
 }
 

@@ -5,11 +5,11 @@ const { sayMessage } = require('../load/messages')
 const TOPICS = 1000
 const TOPICS_PER_CONNECTION = 10
 
-/** The kept topics whose memory is measured, and the messages of each. */
+/** The number of kept topics whose memory is measured, and the messages in each. */
 const KEPT_TOPICS = 20
-const KEPT_IN_EACH = 5000
+const MESSAGES_PER_TOPIC = 5000
 
-/** Subscribes each connection to topics of its own, as many connections to each. */
+/** Subscribes each connection to several topics, so that all topics have equally many. */
 function subscribeEach (connections, subscribe) {
   let number = 0
   for (const connection of connections) {
@@ -20,14 +20,14 @@ function subscribeEach (connections, subscribe) {
   }
 }
 
-/** Twelve characters, a new string each time: as when it has just come in a message. */
+/** Returns a name of twelve characters. Each is a new string, like a name from a message. */
 function nameTopic (number) {
   return `market-${10_000 + number}`
 }
 
 /**
- * Tells all a numbered message twice a second. With the role `next`, only when it takes over from
- * another process, whose `close` is called then.
+ * Broadcasts a numbered message twice per second. A server with the role `next` starts only when it
+ * replaces another, which is shut down with `close`.
  */
 function publishNumbered ({ commands, role, publish, close }) {
   const message = JSON.parse(sayMessage(0))
@@ -37,7 +37,7 @@ function publishNumbered ({ commands, role, publish, close }) {
     id = first
     timer = setInterval(() => publish({ ...message, id: id++ }), 500)
   }
-  /** Resolves with the number of the next message. */
+  /** Shuts down, and resolves with the number of the next message. */
   commands.end = async () => {
     await close()
     clearInterval(timer)
@@ -47,5 +47,5 @@ function publishNumbered ({ commands, role, publish, close }) {
 }
 
 module.exports = {
-  KEPT_IN_EACH, KEPT_TOPICS, TOPICS, TOPICS_PER_CONNECTION, publishNumbered, subscribeEach
+  MESSAGES_PER_TOPIC, KEPT_TOPICS, TOPICS, TOPICS_PER_CONNECTION, publishNumbered, subscribeEach
 }

@@ -4,7 +4,7 @@ const { createServer } = require('node:http')
 const { WebSocketServer } = require('ws')
 const { TASKS_BY_HAND } = require('./by-hand')
 
-/** Bare ws: a listener for each connection, and nothing else. */
+/** Bare `ws`, with one listener per connection. */
 async function start ({ task }, commands) {
   const server = createServer()
   const websockets = new WebSocketServer({ server })

@@ -3,7 +3,7 @@
 const { measureTable } = require('../harness/table')
 const { BINARY_ROWS } = require('./rows')
 
-/** What copying costs. */
+/** Echoes of large binary messages, which mostly measure copying. */
 const binary = (name, { size, payload, connections }) => ({
   name,
   groups: ['echo'],

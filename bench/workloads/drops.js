@@ -1,31 +1,31 @@
 'use strict'
 
-const { setTimeout: later } = require('node:timers/promises')
+const { setTimeout: delay } = require('node:timers/promises')
 const { measureInTurn } = require('../harness/rounds')
 const { startServer } = require('../harness/server')
 const { measureTable } = require('../harness/table')
 const { DEPLOY_ROWS, DROPS_ROWS } = require('./rows')
 
-/** By then each client has messages. */
+/** The time after which every client has received a message. */
 const SETTLED_MS = 2000
 
-/** A network that drops, and a deploy that replaces the process. */
+/** Recovery from repeated disconnections, and from a deployment that replaces the process. */
 module.exports = {
   name: 'drops',
   groups: [],
   async * run (context) {
     const { load, mode } = context
-    const { clients, connectedMs, awayMs, sliceMs } = mode.drops
+    const { clients, connectedMs, offlineMs, warmUpMs, sliceMs } = mode.drops
     const count = clients.toLocaleString('en')
     yield {
       name: 'drops',
-      title: `${count} clients of one topic, two messages a second; each is cut every ` +
-        `${connectedMs / 1000} s, for ${awayMs / 1000} s: CPU time of a message`,
+      title: `${count} clients of one topic, two messages per second, each client offline for ` +
+        `${offlineMs / 1000} s after every ${connectedMs / 1000} s: CPU time per message`,
       unit: 'CPU µs',
       better: 'lower',
       columns: [
         { name: 'missed, %', key: 'missedPercent' },
-        { name: 'back, p50 ms', key: 'p50' },
+        { name: 'recovery, p50 ms', key: 'p50' },
         { name: 'p99 ms', key: 'p99' }
       ],
       ...(await measureTable({
@@ -34,14 +34,15 @@ module.exports = {
         launches: 1,
         rounds: 1,
         isCpu: true,
+        warmUpMs,
         sliceMs,
-        ask: (_row, target) => ['drops', { target, clients, connectedMs, awayMs }]
+        ask: (_row, target) => ['drops', { target, clients, connectedMs, offlineMs }]
       }))
     }
     yield {
       name: 'deploy',
-      title: `The process of ${count} clients is replaced, while one in ten has no network: ` +
-        'until all are back',
+      title: `Replacing the process of ${count} clients while one in ten is offline: ` +
+        'time until all have recovered',
       unit: 'ms',
       better: 'lower',
       columns: [{ name: 'missed messages', key: 'missed' }],
@@ -55,17 +56,17 @@ module.exports = {
   }
 }
 
-/** Another server takes over the clients of the first one. */
-async function replaceServer (load, row, { clients, awayMs }) {
+/** Starts two servers, and moves the clients from the first to the second. */
+async function replaceServer (load, row, { clients, offlineMs }) {
   const servers = [await startServer(row)]
   try {
     servers.push(await startServer({ ...row, options: { ...row.options, role: 'next' } }))
     const [old, next] = servers
-    await load.ask('visit', { target: old.target, clients })
-    await later(SETTLED_MS)
+    await load.ask('subscribe', { target: old.target, clients })
+    await delay(SETTLED_MS)
     const [result] = await Promise.all([
-      load.ask('deploy', { target: next.target, awayMs }),
-      later(awayMs / 2).then(() => old.replaceBy(next))
+      load.ask('deploy', { target: next.target, offlineMs }),
+      delay(offlineMs / 2).then(() => old.replaceBy(next))
     ])
     return result
   } finally {

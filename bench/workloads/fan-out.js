@@ -3,9 +3,7 @@
 const { measureTable } = require('../harness/table')
 const { FAN_OUT_ROWS } = require('./rows')
 
-/**
- * One or eight messages of 80 bytes for each of many connections, and the next when all are there.
- */
+/** Broadcasts one or eight messages of 80 bytes per tick to many connections. */
 module.exports = {
   name: 'fan-out',
   groups: [],
@@ -21,7 +19,7 @@ module.exports = {
           ...(receivers > 1000 && { launches: mode.freshRounds, rounds: 1 }),
           ask: ({ socketIo = false }) => ['fanOut', { socketIo, count }]
         })
-        const title = `${count} message${count === 1 ? '' : 's'} a tick to ` +
+        const title = `${count} message${count === 1 ? '' : 's'} per tick to ` +
           `${receivers.toLocaleString('en')} receivers`
         yield {
           name: `fan-out, ${receivers} × ${count}`,

@@ -1,7 +1,4 @@
 'use strict'
 
-/**
- * As ping-pong, with so few that both ends are often idle: who lets the other one begin sooner is
- * ahead.
- */
+/** Ping-pong with so few connections that both sides are often idle, so any delay shows. */
 module.exports = require('./small-messages')('few', { connections: 4 })

@@ -1,9 +1,9 @@
 'use strict'
 
-const { measureResidents } = require('../harness/open-connections')
+const { measureOpenConnections } = require('../harness/open-connections')
 const { IDLE_ROWS } = require('./rows')
 
-/** What a connection costs that does nothing. */
+/** Memory per idle connection. */
 module.exports = {
   name: 'idle-memory',
   groups: [],
@@ -14,16 +14,16 @@ module.exports = {
     })
     yield {
       name: 'idle-memory',
-      title: `Memory of each of ${mode.residents.toLocaleString('en')} idle connections`,
+      title: `Memory per idle connection, with ${mode.openConnections.toLocaleString('en')}`,
       unit: 'RSS, kB',
       better: 'lower',
       columns: [{ name: 'heap, kB', key: 'heap' }],
-      ...(await measureResidents({
+      ...(await measureOpenConnections({
         load,
         against: mode.against,
         rows: IDLE_ROWS,
         rounds: mode.freshRounds,
-        connections: mode.residents,
+        connections: mode.openConnections,
         measure
       }))
     }

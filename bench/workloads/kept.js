@@ -1,18 +1,18 @@
 'use strict'
 
 const { startRedis } = require('../harness/redis')
-const { measureResidents } = require('../harness/open-connections')
+const { measureOpenConnections } = require('../harness/open-connections')
 const { measureTable } = require('../harness/table')
-const { COME_BACK_ROWS, KEPT_MEMORY_ROWS, KEPT_ROWS } = require('./rows')
+const { REPLAY_ROWS, KEPT_MEMORY_ROWS, KEPT_ROWS } = require('./rows')
 
-const RETURNING = 1000
+const REPLAY_CLIENTS = 1000
 const MISSED = 100
 
 async function * measureBroadcasts (context, where, broker) {
   for (const receivers of [1, 1000]) {
     yield {
       name: `kept, ${receivers}${where}`,
-      title: `CPU time of a message to one of ${receivers.toLocaleString('en')} subscribers` +
+      title: `CPU time per delivered message, subscribers: ${receivers.toLocaleString('en')}` +
         where,
       unit: 'CPU µs',
       better: 'lower',
@@ -27,7 +27,7 @@ async function * measureBroadcasts (context, where, broker) {
   }
 }
 
-/** Kept topics: a broadcast, many clients that come back, and the memory of a message. */
+/** Kept topics: the cost of a broadcast, a replay to many clients, and memory per message. */
 module.exports = {
   name: 'kept',
   groups: [],
@@ -43,24 +43,25 @@ module.exports = {
       await redis?.stop()
     }
     yield {
-      name: 'kept, come back',
-      title: `${RETURNING.toLocaleString('en')} clients come back together, for ${MISSED} ` +
-        'messages each',
+      name: 'kept, replay',
+      title: `${REPLAY_CLIENTS.toLocaleString('en')} clients reconnect at once and receive ` +
+        `${MISSED} missed messages each`,
       unit: 'ms',
       better: 'lower',
       ...(await measureTable({
         ...context,
-        rows: COME_BACK_ROWS,
-        ask: (_row, target) => ['comeBack', { target, clients: RETURNING, count: MISSED }]
+        rows: REPLAY_ROWS,
+        ask: (_row, target) => ['replay', { target, clients: REPLAY_CLIENTS, count: MISSED }]
       }))
     }
     yield {
       name: 'kept, memory',
-      title: 'Memory of each kept message of 80 bytes',
+      title: 'Memory per kept message of 80 bytes',
       unit: 'heap, bytes',
       better: 'lower',
-      ...(await measureResidents({
+      ...(await measureOpenConnections({
         load,
+        against: mode.against,
         rows: KEPT_MEMORY_ROWS,
         rounds: mode.freshRounds,
         connections: 1,

@@ -1,4 +1,4 @@
 'use strict'
 
-/** The next message goes out when the last one is back: the latency of a turn decides. */
+/** Each connection waits for the response before it sends again, so system calls dominate. */
 module.exports = require('./small-messages')('ping-pong', {})

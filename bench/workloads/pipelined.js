@@ -1,7 +1,4 @@
 'use strict'
 
-/**
- * One write holds 32 frames, the next one goes out when all 32 are back: what a burst costs
- * decides.
- */
+/** Each connection sends 32 frames in one write and waits for all responses. */
 module.exports = require('./small-messages')('pipelined', { inFlight: 32 })

@@ -16,7 +16,7 @@ const COMMITS_PER_ROUND = 50
 /** The pause between two commits is random, so that they fall on all phases of the polling. */
 const MAX_PAUSE_MS = 50
 
-const ACROSS = { nodes: [{ role: 'orders' }, { role: 'receives' }], options: { task: 'across' } }
+const ACROSS = { nodes: [{ role: 'publishes' }, { role: 'receives' }], options: { task: 'across' } }
 const SOCKET_IO = { ...ACROSS, server: 'socket.io', socketIo: true, payload: 'event' }
 const BURST_ROWS = [
   { ...SOCKET_IO, name: 'socket.io, PostgreSQL adapter' },

@@ -5,7 +5,7 @@ const { QUIET_ROWS } = require('./rows')
 
 const QUIET_CONNECTIONS = 8
 
-/** How long others wait while one connection keeps 512 messages in flight. */
+/** The latency of quiet connections while another keeps 512 messages in flight. */
 module.exports = {
   name: 'quiet-beside-flood',
   groups: [],
@@ -13,8 +13,7 @@ module.exports = {
     const { mode } = context
     yield {
       name: 'quiet-beside-flood',
-      title: `${QUIET_CONNECTIONS} quiet connections, a message each 5 ms, beside one that ` +
-        'floods: 99th percentile of their latency',
+      title: `Latency of ${QUIET_CONNECTIONS} quiet connections while another floods the server`,
       unit: 'p99 µs',
       better: 'lower',
       columns: [

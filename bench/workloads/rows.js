@@ -2,22 +2,22 @@
 
 const BARE_WS = { name: 'bare ws', server: 'ws' }
 const BARE_WS_AGAIN = { ...BARE_WS, name: 'bare ws, again (A/A)', noise: true }
-const BY_HAND = { name: '@fastify/websocket', server: 'fastify-websocket' }
+const FASTIFY_WEBSOCKET = { name: '@fastify/websocket', server: 'fastify-websocket' }
 const OURS = { name: 'ours', server: 'ours' }
 const SOCKET_IO = { name: 'socket.io', server: 'socket.io', socketIo: true, payload: 'event' }
 const ELYSIA = { name: 'Elysia on Bun', server: 'elysia', runtime: 'bun' }
 const OURS_ON_BUN = { ...OURS, name: 'ours on Bun', runtime: 'bun' }
 
-/** The first row of each list is what the others are compared with. */
+/** Assigns a server task to rows. The first row of each list is the baseline of its table. */
 function rowsFor (task, rows) {
   return rows.map((row) => ({ ...row, options: { task, ...row.options } }))
 }
 
-/** Messages as they come, text or binary. */
+/** Text or binary messages, echoed unchanged. */
 const ECHO_ROWS = rowsFor('echo', [
   BARE_WS,
   BARE_WS_AGAIN,
-  BY_HAND,
+  FASTIFY_WEBSOCKET,
   OURS,
   { ...OURS, name: 'ours, async handler', options: { asynchronous: true } },
   { name: 'crossws', server: 'crossws' }
@@ -25,15 +25,15 @@ const ECHO_ROWS = rowsFor('echo', [
 
 const BINARY_ROWS = [...ECHO_ROWS, ...rowsFor('echo', [OURS_ON_BUN, ELYSIA])]
 
-/** Parsed, validated, serialized; compared with ws that does nothing of that. */
+/** Messages are parsed, validated and serialized. The baseline only echoes them. */
 const JSON_ROWS = [
   ...rowsFor('echo', [BARE_WS, BARE_WS_AGAIN]),
   ...rowsFor('json', [
-    { ...BARE_WS, name: 'ws + ajv, by hand' },
-    { ...BY_HAND, name: '@fastify/websocket + ajv, by hand' },
+    { ...BARE_WS, name: 'ws + ajv' },
+    { ...FASTIFY_WEBSOCKET, name: '@fastify/websocket + ajv' },
     OURS,
     { ...OURS, name: 'ours, async handler', options: { asynchronous: true } },
-    { ...SOCKET_IO, note: 'validates nothing' },
+    { ...SOCKET_IO, note: 'no validation' },
     OURS_ON_BUN,
     { ...OURS_ON_BUN, name: 'ours on Bun, async handler', options: { asynchronous: true } },
     ELYSIA
@@ -51,52 +51,52 @@ const REQUEST_ROWS = [
   ...rowsFor('typeBoxRequests', [{ ...OURS, name: 'ours, TypeBox' }])
 ]
 
-// Its receivers send nothing: after half a minute a ping would come among the answers.
-const SELDOM_PINGED = { plugin: { heartbeatIntervalMs: 600_000 } }
+// These receivers send nothing, so after 30 s a heartbeat ping would arrive among the messages.
+const NO_PINGS = { plugin: { heartbeatIntervalMs: 600_000 } }
 
 const FAN_OUT_ROWS = [
   ...rowsFor('fanOut', [
     BARE_WS,
     BARE_WS_AGAIN,
     { name: "Node's sockets alone", server: 'net', note: 'no library: one write each' },
-    BY_HAND,
-    { ...OURS, options: SELDOM_PINGED }
+    FASTIFY_WEBSOCKET,
+    { ...OURS, options: NO_PINGS }
   ]),
   ...rowsFor('publish', [
     {
       ...OURS,
-      options: SELDOM_PINGED,
+      options: NO_PINGS,
       name: 'ours, publish',
-      note: 'each by its mailbox and handler'
+      note: 'through each connection\'s handler'
     }
   ]),
   ...rowsFor('fanOut', [
     { ...SOCKET_IO, note: 'encodes JSON' },
-    { ...OURS_ON_BUN, options: SELDOM_PINGED },
-    { ...ELYSIA, note: 'a topic of Bun' }
+    { ...OURS_ON_BUN, options: NO_PINGS },
+    { ...ELYSIA, note: 'pub/sub built into Bun' }
   ])
 ]
 
-const TWO_NODES = [{ role: 'orders' }, { role: 'receives' }]
+const TWO_NODES = [{ role: 'publishes' }, { role: 'receives' }]
 const SOCKET_IO_WITH_REDIS = { ...SOCKET_IO, name: 'socket.io, Redis adapter', nodes: TWO_NODES }
 const ACROSS_ROWS = rowsFor('across', [
   SOCKET_IO_WITH_REDIS,
   { ...SOCKET_IO_WITH_REDIS, name: 'socket.io, Redis adapter, again (A/A)', noise: true },
-  { ...OURS, nodes: TWO_NODES, options: SELDOM_PINGED }
+  { ...OURS, nodes: TWO_NODES, options: NO_PINGS }
 ])
 
-/** `relays`: the harness passes on what a process sends, as the primary of `node:cluster` does. */
+/** With `relays`, the harness forwards IPC messages, as the primary of `node:cluster` does. */
 const SOCKET_IO_IN_CLUSTER = {
   ...SOCKET_IO, name: 'socket.io, cluster adapter', nodes: TWO_NODES, relays: true
 }
 const PROCESSES_ROWS = rowsFor('across', [
   SOCKET_IO_IN_CLUSTER,
   { ...SOCKET_IO_IN_CLUSTER, name: 'socket.io, cluster adapter, again (A/A)', noise: true },
-  { ...OURS, name: 'ours, Redis at a Unix socket', options: SELDOM_PINGED },
-  { ...OURS, name: 'ours, localEngine', options: { ...SELDOM_PINGED, group: 'bench' } }
+  { ...OURS, name: 'ours, Redis on a Unix socket', options: NO_PINGS },
+  { ...OURS, name: 'ours, localEngine', options: { ...NO_PINGS, group: 'bench' } }
 ].map((row) => ({ ...row, nodes: TWO_NODES })))
 
-const REDIS_ENGINE = { name: 'redisEngine at a Unix socket', server: 'engine', nodes: TWO_NODES }
+const REDIS_ENGINE = { name: 'redisEngine on a Unix socket', server: 'engine', nodes: TWO_NODES }
 const ENGINE_ROWS = [
   REDIS_ENGINE,
   { ...REDIS_ENGINE, name: 'redisEngine, again (A/A)', noise: true },
@@ -117,21 +117,21 @@ const SUBSCRIPTION_ROWS = rowsFor('subscribe', [BARE_WS, BARE_WS_AGAIN, OURS, SO
 
 const KEPT_ROWS = [
   ...rowsFor('plain', [
-    { ...OURS, options: SELDOM_PINGED },
-    { ...OURS, options: SELDOM_PINGED, name: 'ours, again (A/A)', noise: true }
+    { ...OURS, options: NO_PINGS },
+    { ...OURS, options: NO_PINGS, name: 'ours, again (A/A)', noise: true }
   ]),
-  ...rowsFor('kept', [{ ...OURS, options: SELDOM_PINGED, name: 'ours, a kept topic' }])
+  ...rowsFor('kept', [{ ...OURS, options: NO_PINGS, name: 'ours, a kept topic' }])
 ]
 
 const JOIN_ROWS = [
   ...rowsFor('kept', [
-    { ...OURS, options: SELDOM_PINGED, name: 'ours, follow' },
-    { ...OURS, options: SELDOM_PINGED, name: 'ours, follow, again (A/A)', noise: true }
+    { ...OURS, options: NO_PINGS, name: 'ours, follow' },
+    { ...OURS, options: NO_PINGS, name: 'ours, follow, again (A/A)', noise: true }
   ]),
-  ...rowsFor('joins', [{ ...OURS, options: SELDOM_PINGED, name: 'ours, join', joins: true }])
+  ...rowsFor('joins', [{ ...OURS, options: NO_PINGS, name: 'ours, join', joins: true }])
 ]
 
-const COME_BACK_ROWS = rowsFor('comeBack', [
+const REPLAY_ROWS = rowsFor('replay', [
   { ...BARE_WS, note: 'a loop over an array' },
   { ...BARE_WS_AGAIN, note: 'a loop over an array' },
   OURS
@@ -159,12 +159,12 @@ const KEPT_MEMORY_ROWS = rowsFor('keep', [
   OURS
 ])
 
-const QUIET_ROWS = rowsFor('echo', [BARE_WS, BARE_WS_AGAIN, BY_HAND, OURS])
+const QUIET_ROWS = rowsFor('echo', [BARE_WS, BARE_WS_AGAIN, FASTIFY_WEBSOCKET, OURS])
 
 const SET_UP_ROWS = [
   ...rowsFor('setUp', [
-    BY_HAND,
-    { ...BY_HAND, name: '@fastify/websocket, again (A/A)', noise: true },
+    FASTIFY_WEBSOCKET,
+    { ...FASTIFY_WEBSOCKET, name: '@fastify/websocket, again (A/A)', noise: true },
     OURS
   ]),
   ...rowsFor('echo', [
@@ -173,14 +173,14 @@ const SET_UP_ROWS = [
   ])
 ]
 
-const IDLE_ROWS = rowsFor('idle', [BARE_WS, BARE_WS_AGAIN, BY_HAND, OURS])
+const IDLE_ROWS = rowsFor('idle', [BARE_WS, BARE_WS_AGAIN, FASTIFY_WEBSOCKET, OURS])
 
 const TIMER_ROWS = rowsFor('timer', [BARE_WS, BARE_WS_AGAIN, OURS])
 
 module.exports = {
   ACROSS_ROWS,
   BINARY_ROWS,
-  COME_BACK_ROWS,
+  REPLAY_ROWS,
   DEPLOY_ROWS,
   DROPS_ROWS,
   ECHO_ROWS,

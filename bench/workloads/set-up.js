@@ -3,7 +3,7 @@
 const { measureTable } = require('../harness/table')
 const { SET_UP_ROWS } = require('./rows')
 
-/** TCP, an upgrade with a hook and a query schema, `init`, one echo, the close handshake. */
+/** A connection's whole life: an upgrade with a hook and a query schema, one echo, and a close. */
 module.exports = {
   name: 'set-up',
   groups: [],
@@ -14,7 +14,7 @@ module.exports = {
     ]
     yield {
       name: 'set-up',
-      title: 'Upgrade, one echo, close; 16 at once',
+      title: 'Upgrade, one echo, close; 16 concurrently',
       unit: 'connections/s',
       better: 'higher',
       ...(await measureTable({

@@ -3,7 +3,7 @@
 const { measureTable } = require('../harness/table')
 const { ECHO_ROWS, JSON_ROWS } = require('./rows')
 
-/** 80 bytes and back, as text and as typed JSON. */
+/** Builds a workload that echoes 80 bytes, as text and as typed JSON. */
 module.exports = function smallMessages (name, { connections = 64, inFlight = 1 }) {
   return {
     name,

@@ -1,15 +1,15 @@
 'use strict'
 
-const { measureResidents } = require('../harness/open-connections')
+const { measureOpenConnections } = require('../harness/open-connections')
 const { TOPICS, TOPICS_PER_CONNECTION } = require('../servers/topics')
 const { SUBSCRIPTION_ROWS } = require('./rows')
 
-/** What a subscription costs, when the connection is there already. */
+/** Memory per subscription, excluding the connection itself. */
 module.exports = {
   name: 'subscriptions',
   groups: [],
   async * run ({ load, mode }) {
-    const subscriptions = mode.residents * TOPICS_PER_CONNECTION
+    const subscriptions = mode.openConnections * TOPICS_PER_CONNECTION
     const measure = async ({ server }) => {
       const before = await server.memory()
       await server.subscribe()
@@ -21,16 +21,17 @@ module.exports = {
     }
     yield {
       name: 'subscriptions',
-      title: `Memory of each subscription, ${mode.residents.toLocaleString('en')} connections to ` +
-        `${TOPICS_PER_CONNECTION} of ${TOPICS.toLocaleString('en')} topics each`,
+      title: `Memory per subscription, ${mode.openConnections.toLocaleString('en')} ` +
+        `connections with ${TOPICS_PER_CONNECTION} of ${TOPICS.toLocaleString('en')} topics each`,
       unit: 'heap, bytes',
       better: 'lower',
       columns: [{ name: 'RSS, bytes', key: 'rss' }],
-      ...(await measureResidents({
+      ...(await measureOpenConnections({
         load,
+        against: mode.against,
         rows: SUBSCRIPTION_ROWS,
         rounds: mode.freshRounds,
-        connections: mode.residents,
+        connections: mode.openConnections,
         measure
       }))
     }

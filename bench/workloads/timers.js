@@ -1,13 +1,10 @@
 'use strict'
 
 const { cpuShare } = require('../harness/control')
-const { measureResidents } = require('../harness/open-connections')
+const { measureOpenConnections } = require('../harness/open-connections')
 const { TIMER_ROWS } = require('./rows')
 
-/**
- * A timer for each connection, which sends a message each second: of ours, or a `setInterval` by
- * hand.
- */
+/** A timer per connection that sends a message every second: `ws.postInterval` or `setInterval`. */
 module.exports = {
   name: 'timers',
   groups: [],
@@ -32,8 +29,8 @@ module.exports = {
     }
     yield {
       name: 'timers',
-      title: `One timer on each of ${mode.residents.toLocaleString('en')} connections, a message ` +
-        'each second: CPU time of a message',
+      title: `CPU time per message, ${mode.openConnections.toLocaleString('en')} connections ` +
+        'with a timer that sends every second',
       unit: 'CPU µs',
       better: 'lower',
       columns: [
@@ -41,12 +38,12 @@ module.exports = {
         { name: 'RSS, kB', key: 'rss' },
         { name: 'heap, kB', key: 'heap' }
       ],
-      ...(await measureResidents({
+      ...(await measureOpenConnections({
         load,
         against: mode.against,
         rows: TIMER_ROWS,
         rounds: mode.freshRounds,
-        connections: mode.residents,
+        connections: mode.openConnections,
         measure
       }))
     }

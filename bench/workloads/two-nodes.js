@@ -7,14 +7,14 @@ const { ACROSS_ROWS } = require('./rows')
 const RECEIVERS = 10
 const COUNT = 64
 
-/** Messages that one node is ordered to send, over Redis, to connections of another node. */
+/** Broadcasts from one node, over Redis, to the clients of another node. */
 module.exports = {
   name: 'two-nodes',
   groups: [],
   async * run (context) {
     const table = {
       name: 'two-nodes',
-      title: `Across two nodes over Redis: ${COUNT} messages an order, to ${RECEIVERS} receivers`,
+      title: `Across two nodes over Redis: bursts of ${COUNT}, to ${RECEIVERS} receivers`,
       unit: 'messages/s',
       better: 'higher'
     }

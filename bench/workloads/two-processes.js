@@ -17,7 +17,7 @@ function measureEngines (rows, rounds, use) {
   })
 }
 
-/** Two processes of one machine: with clients, the engines alone, and their logs. */
+/** Two processes on one machine: broadcasts to clients, the engines alone, and their logs. */
 module.exports = {
   name: 'two-processes',
   groups: [],
@@ -29,7 +29,7 @@ module.exports = {
     try {
       yield {
         name: 'two-processes',
-        title: `Across two processes of one machine: ${COUNT} messages an order, to ` +
+        title: `Across two processes of one machine: bursts of ${COUNT}, to ` +
           `${RECEIVERS} receivers`,
         unit: 'messages/s',
         better: 'higher',
@@ -48,20 +48,20 @@ module.exports = {
         unit: 'publications/s',
         better: 'higher',
         ...(await measureEngines(withRedis(ENGINE_ROWS), context.mode.rounds,
-          async (server) => ({ value: await server.carry(PUBLICATIONS) })))
+          async (server) => ({ value: await server.measurePublish(PUBLICATIONS) })))
       }
       yield {
         name: 'two-processes, logs alone',
-        title: 'Kept messages of 200 bytes, 100 of them added or read together',
-        unit: 'added/s',
+        title: 'Kept messages of 200 bytes, appended and read in batches of 100',
+        unit: 'appended/s',
         better: 'higher',
         columns: [
-          { name: 'one by one', key: 'single' },
+          { name: 'unbatched/s', key: 'single' },
           { name: 'read/s', key: 'reads' },
-          { name: 'longest pause, ms', key: 'pause' }
+          { name: 'max event loop delay, ms', key: 'pause' }
         ],
         ...(await measureEngines(withRedis(LOG_ROWS), context.mode.rounds,
-          (server) => server.useLog(PUBLICATIONS)))
+          (server) => server.measureLog(PUBLICATIONS)))
       }
     } finally {
       await redis?.stop()
