@@ -24,7 +24,6 @@ export type Purpose = 'validate' | 'serialize'
 const IDENTIFIERS = ['$anchor', '$defs', '$id', '$schema', 'definitions']
 /** `~kind` would tell TypeBox that the rewritten schema is still a union. */
 const UNION_KEYWORDS = ['anyOf', 'oneOf', 'discriminator', '~kind']
-const SCALAR_TYPES = ['null', 'string', 'number', 'integer', 'boolean']
 
 /** False for a schema with dynamic references, whose targets depend on the enclosing schemas. */
 export function canBundle (root: Located): boolean {
@@ -54,11 +53,22 @@ export function bundle (part: Located, purpose: Purpose, isRoot: boolean): Schem
   return new Bundler(unions, purpose).copyRoot(dereference(part))
 }
 
-/** A union of objects with a discriminator, and possibly of scalars such as null. */
+/** The members that refer back to their union. Empty unless `bundle` rewrites that union. */
+export function findRecursiveMembers (union: Located): ReadonlySet<SchemaObject> {
+  const members = findNestedUnion(union) === undefined ? [] : flatten(union)
+  const recursive = members.filter((member) =>
+    reachableFrom([member]).some(({ schema }) => schema === union.schema))
+  return new Set(recursive.map(({ schema }) => schema))
+}
+
+/** A union of objects with a discriminator, and possibly of other types such as null or arrays. */
 interface NestedUnion {
   readonly field: string
   readonly groups: ReadonlyArray<readonly [value: Literal, members: readonly Located[]]>
-  readonly scalars: readonly Located[]
+  /** The members that accept no objects. */
+  readonly nonObjects: readonly Located[]
+  /** The members with the discriminator that also accept other types, such as nullable ones. */
+  readonly mixed: readonly Located[]
 }
 
 function findNestedUnion (located: Located): NestedUnion | undefined {
@@ -67,15 +77,16 @@ function findNestedUnion (located: Located): NestedUnion | undefined {
   const discriminator = findDiscriminator(members)
   if (discriminator === undefined || discriminator.groups.size < 2) return undefined
   const { path: [field = '', ...inner], groups } = discriminator
-  const scalars = members.filter((member) => !discriminator.members.includes(member))
+  const nonObjects = members.filter((member) => !discriminator.members.includes(member))
   const isTupleItem = /^\d+$/.test(field)
+  if (inner.length > 0 || isTupleItem || !nonObjects.every(rejectsObjects)) return undefined
   const isEnforced = discriminator.isEnforced || hasOnlyType(located.schema, 'object')
-  if (inner.length > 0 || isTupleItem || !isEnforced || !scalars.every(isScalar)) return undefined
-  return { field, groups: [...groups], scalars }
+  return { field, groups: [...groups], nonObjects, mixed: isEnforced ? [] : discriminator.members }
 }
 
-function isScalar (located: Located): boolean {
-  return conjunctsOf(located).some(({ schema }) => SCALAR_TYPES.includes(schema.type as string))
+function rejectsObjects (located: Located): boolean {
+  return conjunctsOf(located).some(({ schema: { type } }) =>
+    type !== undefined && ![type].flat().includes('object'))
 }
 
 function isRecursive (located: Located): boolean {
@@ -140,22 +151,32 @@ class Bundler {
     }
     if (union === undefined) return copy
     const keyword = 'anyOf' in located.schema ? 'anyOf' : 'oneOf'
-    const { field, groups, scalars } = union
+    const { field, groups } = union
     const cases = groups.map(([value, group]): Case => {
       const members = group.map((member) => this.#copy(member))
       const [first = {}] = members
       return { value, schema: members.length === 1 ? first : { [keyword]: members } }
     })
     // With the failed condition as its first member, the error is about the discriminator.
-    const otherwise = {
-      [keyword]: [hasValueOf(field, cases), ...scalars.map((scalar) => this.#copy(scalar))]
-    }
+    const otherwise = { [keyword]: [hasValueOf(field, cases), ...this.#copyOtherTypes(union)] }
     if (this.#purpose === 'serialize') {
       const then = toDecisionTree(field, cases)
       return Object.assign(copy, { if: hasValueOf(field, cases), then, else: otherwise })
     }
     copy.allOf = [...toRules(field, cases, otherwise), ...[copy.allOf ?? []].flat()]
     return copy
+  }
+
+  /** The members that may accept a value which is not an object. */
+  #copyOtherTypes ({ nonObjects, mixed }: NestedUnion): SchemaObject[] {
+    const copies = nonObjects.map((member) => this.#copy(member))
+    for (const member of mixed) {
+      const reference = { $ref: this.#define(member) }
+      // An object that gets here has no valid discriminator. Do not descend into it.
+      const guarded = { if: { type: 'object' }, then: false, else: reference }
+      copies.push(this.#purpose === 'validate' ? guarded : reference)
+    }
+    return copies
   }
 
   /** Ajv compiles a shared schema only once, but a copy of it for every member that uses it. */

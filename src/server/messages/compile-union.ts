@@ -1,4 +1,4 @@
-import { bundle, canBundle, type Purpose } from './bundle.ts'
+import { bundle, canBundle, findRecursiveMembers, type Purpose } from './bundle.ts'
 import type { MessageCompilers } from './compilers.ts'
 import type { Literal } from './discriminator.ts'
 import { dereference, withoutReferences, type Located } from './references.ts'
@@ -53,7 +53,13 @@ function compilePart<T> (
   if (isSerializer && membersOf(located.schema, field).length === 0) return compileWhole(part)
 
   const keepsConstraints = !isSerializer && constraintsOf(located.schema).length > 0
+  const recursiveMembers = extract === undefined ? new Set() : findRecursiveMembers(located)
+  let wholeUnion: T | undefined
   const compileGroup = (group: readonly Located[]): T => {
+    // Recursive members share one function. Each would otherwise compile the whole union again.
+    if (group.some(({ schema }) => recursiveMembers.has(schema))) {
+      return (wholeUnion ??= compileWhole(located))
+    }
     if (group.length > 1) return compilePart(narrow(located, group), builder, extract)
     if (keepsConstraints) return compileWhole(narrow(located, group))
     return compilePart(dereference(group[0] as Located), builder, extract)

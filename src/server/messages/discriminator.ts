@@ -1,3 +1,4 @@
+import { getOrAdd } from '../maps.ts'
 import { conjunctsOf, enter, type Located } from './references.ts'
 import { alternativesOf, toObject, type SchemaObject } from './subschemas.ts'
 
@@ -23,10 +24,13 @@ interface Field {
   readonly isEnforced: boolean
 }
 
-/** The required fields of a schema that allow only literals, by their joined path. */
+/**
+ * The required fields of a schema that allow only literals, by their path. Each name in a path is
+ * preceded by `SEPARATOR`, so the path of the value itself is empty.
+ */
 type Fields = ReadonlyMap<string, Field>
 
-// Joins the names of a path. It does not occur in property names.
+// It does not occur in property names.
 const SEPARATOR = '\0'
 // Ends the search in recursive schemas.
 const MAX_PATH_LENGTH = 5
@@ -36,8 +40,13 @@ const MAX_PATH_LENGTH = 5
  * groups, then the least nested one, then one with string values.
  */
 export function findDiscriminator (members: readonly Located[]): Discriminator | undefined {
-  const fieldsByMember = new Map(members.map((member) => [member, fieldsOf(member, [], [])]))
+  const search = new FieldSearch()
+  const fieldsByMember = new Map(
+    members.map((member) => [member, search.fieldsOf(member, MAX_PATH_LENGTH)])
+  )
   const paths = new Set([...fieldsByMember.values()].flatMap((fields) => [...fields.keys()]))
+  // A member that is itself a literal has no field to read.
+  paths.delete('')
   const candidates = [...paths].map((path) => toDiscriminator(path, fieldsByMember))
   const [best] = candidates
     .filter((one) => largestGroup(one) === 1 || largestGroup(one) < one.members.length)
@@ -64,7 +73,7 @@ function toDiscriminator (
       groups.set(value, [...groups.get(value) ?? [], member])
     }
   }
-  return { path: path.split(SEPARATOR), groups, members, isEnforced }
+  return { path: path.split(SEPARATOR).slice(1), groups, members, isEnforced }
 }
 
 function largestGroup ({ groups }: Discriminator): number {
@@ -75,31 +84,43 @@ function hasOnlyStrings ({ groups }: Discriminator): boolean {
   return [...groups.keys()].every((value) => typeof value === 'string')
 }
 
-/** @param unions The unions being expanded at this path, in case one contains itself. */
-function fieldsOf (
-  located: Located, path: readonly string[], unions: readonly SchemaObject[]
-): Fields {
-  const conjuncts = conjunctsOf(located)
-  const literals = conjuncts.map(({ schema }) => literalsOf(schema)).find((found) => found)
-  if (literals !== undefined) {
-    const field = { literals, isEnforced: true }
-    return new Map(path.length === 0 ? [] : [[path.join(SEPARATOR), field]])
+/**
+ * Finds the fields of schemas, and caches them. Without the cache, a recursive union would be
+ * searched once for each combination of members along a path, which delays startup by minutes.
+ */
+class FieldSearch {
+  /** For each schema, the results by `levels`. */
+  readonly #cache = new Map<SchemaObject, Fields[]>()
+
+  /** @param levels How many levels of properties and items to search. */
+  fieldsOf (located: Located, levels: number): Fields {
+    const byLevels = getOrAdd(this.#cache, located.schema, () => [])
+    return (byLevels[levels] ??= this.#search(located, levels, []))
   }
-  const fields = new Map<string, Field>()
-  for (const conjunct of conjuncts) {
-    if (unions.includes(conjunct.schema)) continue
-    const alternatives = alternativesOf(conjunct.schema).map((member) =>
-      fieldsOf(enter(member, conjunct), path, [...unions, conjunct.schema]))
-    for (const [key, field] of commonFields(alternatives)) fields.set(key, field)
-  }
-  if (path.length === MAX_PATH_LENGTH) return fields
-  for (const { name, child, container } of requiredChildren(conjuncts)) {
-    const isTyped = conjuncts.some(({ schema }) => hasOnlyType(schema, container))
-    for (const [key, field] of fieldsOf(child, [...path, name], [])) {
-      if (!fields.has(key)) fields.set(key, { ...field, isEnforced: field.isEnforced && isTyped })
+
+  /** @param unions The unions being expanded at this level, in case one contains itself. */
+  #search (located: Located, levels: number, unions: readonly SchemaObject[]): Fields {
+    const conjuncts = conjunctsOf(located)
+    const literals = conjuncts.map(({ schema }) => literalsOf(schema)).find((found) => found)
+    if (literals !== undefined) return new Map([['', { literals, isEnforced: true }]])
+    const fields = new Map<string, Field>()
+    for (const conjunct of conjuncts) {
+      if (unions.includes(conjunct.schema)) continue
+      const alternatives = alternativesOf(conjunct.schema).map((member) =>
+        this.#search(enter(member, conjunct), levels, [...unions, conjunct.schema]))
+      for (const [path, field] of commonFields(alternatives)) fields.set(path, field)
     }
+    if (levels === 0) return fields
+    for (const { name, child, container } of requiredChildren(conjuncts)) {
+      const isTyped = conjuncts.some(({ schema }) => hasOnlyType(schema, container))
+      for (const [innerPath, field] of this.fieldsOf(child, levels - 1)) {
+        const path = SEPARATOR + name + innerPath
+        if (fields.has(path)) continue
+        fields.set(path, { ...field, isEnforced: field.isEnforced && isTyped })
+      }
+    }
+    return fields
   }
-  return fields
 }
 
 /** The values that `const` or `enum` allows, if they are all literals. */
@@ -123,7 +144,7 @@ function commonFields (alternatives: readonly Fields[]): Fields {
     const fields = alternatives.flatMap((alternative) => alternative.get(key) ?? [])
     if (fields.length < alternatives.length) continue
     common.set(key, {
-      literals: fields.flatMap(({ literals }) => literals),
+      literals: [...new Set(fields.flatMap(({ literals }) => literals))],
       isEnforced: fields.every(({ isEnforced }) => isEnforced)
     })
   }
