@@ -146,6 +146,61 @@ for (const [compiler, setUp] of Object.entries({ Ajv: undefined, TypeBox: useTyp
   })
 }
 
+/** `child` precedes the discriminator, so trying members in turn doubles the work per level. */
+function recursiveMembers (kinds: readonly string[], keywords: object): object[] {
+  return kinds.map((kind) => ({
+    ...keywords,
+    required: ['kind'],
+    properties: { child: { $ref: '#' }, kind: { const: kind } }
+  }))
+}
+
+const KINDS = ['row', 'column']
+const UNIONS_WITH_OTHER_TYPES: Readonly<Record<string, [members: object[], leaf: unknown]>> = {
+  'nullable members': [recursiveMembers(KINDS, { type: 'object', nullable: true }), null],
+  'members without a type': [recursiveMembers(KINDS, {}), { kind: 'row' }],
+  'an array member': [
+    [...recursiveMembers(KINDS, { type: 'object' }), { type: 'array', items: { $ref: '#' } }],
+    [{ kind: 'row' }]
+  ]
+}
+
+for (const [name, [anyOf, leaf]] of Object.entries(UNIONS_WITH_OTHER_TYPES)) {
+  void t.test(`handles a deep recursive union with ${name} in linear time`, async (t) => {
+    let valid = leaf
+    let invalid = leaf
+    for (let level = 0; level < 60; level++) {
+      valid = { child: valid, kind: 'column' }
+      invalid = { child: invalid, kind: 'unknown' }
+    }
+    const client = await connectValidator(t, { anyOf })
+    t.strictSame(await client.askJson(valid), valid)
+    t.match(await client.askJson(invalid), /^message\/kind must be/)
+    t.strictSame(await sendOne(t, { anyOf }, valid), valid)
+  })
+}
+
+void t.test('compiles a large recursive union once, not once per member', async (t) => {
+  // Searching every combination of these members for a discriminator would take hours.
+  const operations = Array.from({ length: 30 }, (_, index) => ({
+    type: 'object',
+    required: ['op', 'left', 'right'],
+    properties: { op: { const: `op${index}` }, left: { $ref: '#' }, right: { $ref: '#' } }
+  }))
+  const zero = { type: 'object', required: ['op'], properties: { op: { const: 'zero' } } }
+  const ajv = new Ajv()
+  let recursiveSchemas = 0
+  const client = await connectValidator(t, { anyOf: [zero, ...operations] }, (app) =>
+    app.setValidatorCompiler(({ schema }) => {
+      if (JSON.stringify(schema).includes('"left"')) recursiveSchemas++
+      return ajv.compile(schema as object)
+    }))
+  const sum = { op: 'op7', left: { op: 'zero' }, right: { op: 'zero' } }
+  t.strictSame(await client.askJson(sum), sum)
+  t.equal(await client.askJson({ op: 'op7' }), "message must have required property 'left'")
+  t.equal(recursiveSchemas, 1)
+})
+
 void t.test("applies TypeBox's refinement of a union", async (t) => {
   const refined = Type.Refine(Type.Union([Join, Say]), (message) => !('admin' in message))
   const message = { event: 'join', room: 'a' }
@@ -263,15 +318,8 @@ for (const [library, schema] of Object.entries(LIBRARY_SCHEMAS)) {
   })
 }
 
-void t.test('delivers an info to another node without transforming it again', async (t) => {
-  const Path: z.ZodType = z.lazy(() => z.union([z.stringbool(), z.array(Path)]))
-  const info = z.object({
-    path: Path,
-    price: z.codec(z.int(), z.number(), euros),
-    tags: z.string().transform((list) => list.split(',')),
-    total: z.number().transform((net) => net * 2),
-    get parts () { return z.array(info).optional() }
-  })
+/** Publishes infos on one node, and returns the first that a connection of another one gets. */
+async function relayInfos (t: Teardown, info: object, published: object[]): Promise<unknown> {
   const network = new MemoryNetwork()
   const received: unknown[] = []
   const startNode = (): Promise<TestServer> => startServer(t, (app) => {
@@ -292,13 +340,41 @@ void t.test('delivers an info to another node without transforming it again', as
   }, { websock: { engine: network.createEngine() } })
   const [publisher, subscriber] = [await startNode(), await startNode()]
   await (await connect(t, subscriber.url('/'))).next()
-
-  const part = { path: [[true]], price: 12.5, tags: ['a', 'b'], total: 10 }
-  const order = { ...part, parts: [part] }
-  publisher.app.websock.publish('orders', { ...part, price: 'invalid' })
-  publisher.app.websock.publish('orders', order)
+  for (const order of published) publisher.app.websock.publish('orders', order)
   await until(() => received.length > 0)
-  t.strictSame(received, [order])
+  return received[0]
+}
+
+void t.test('delivers an info to another node without transforming it again', async (t) => {
+  const Path: z.ZodType = z.lazy(() => z.union([z.stringbool(), z.array(Path)]))
+  const info = z.object({
+    path: Path,
+    price: z.codec(z.int(), z.number(), euros),
+    tags: z.string().transform((list) => list.split(',')),
+    total: z.number().transform((net) => net * 2),
+    weight: z.number().overwrite((grams) => grams / 1000),
+    get parts () { return z.array(info).optional() }
+  })
+  const part = { path: [[true]], price: 12.5, tags: ['a', 'b'], total: 10, weight: 2 }
+  const order = { ...part, parts: [part] }
+  t.strictSame(await relayInfos(t, info, [{ ...part, price: 'invalid' }, order]), order)
+})
+
+void t.test('applies the defaults, coercion and stripping of a zod `info` schema', async (t) => {
+  const info = z.object({
+    currency: z.string().default('EUR'),
+    count: z.coerce.number(),
+    status: z.enum(['open', 'unknown']).catch('unknown')
+  })
+  t.strictSame(
+    await relayInfos(t, info, [{ count: '2', status: 'archived', secret: 'a' }]),
+    { currency: 'EUR', count: 2, status: 'unknown' }
+  )
+})
+
+void t.test('decodes an info that was published in the input form of a zod codec', async (t) => {
+  const info = z.object({ isPaid: z.stringbool() })
+  t.strictSame(await relayInfos(t, info, [{ isPaid: 'yes' }]), { isPaid: true })
 })
 
 const PLUGINS: Readonly<Record<string, SetUp>> = {

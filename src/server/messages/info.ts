@@ -1,22 +1,51 @@
-import { buildCheck, Mismatch } from './check.ts'
+import { buildCheck, Mismatch, type Check } from './check.ts'
 import type { MessageCompilers } from './compilers.ts'
-import { toOutputSchema } from './zod.ts'
+import { isZodSchema, toOutputSchema } from './zod.ts'
 
 /**
- * Builds the function that validates an info from another node, and throws if it does not match.
+ * Builds the function that validates an info from another node. It returns the info to deliver, or
+ * throws if the info does not match.
  *
- * The info is returned as it was published, just as subscribers on the publishing node get it. It
- * already has the schema's output type, so transforms must not be applied to it again.
+ * A published info already has the schema's output type, so transforms must not run on it again.
  */
 export function buildInfoCheck (
   schema: object, compilers: MessageCompilers
 ): (info: unknown) => unknown {
-  const check = buildCheck(toOutputSchema(schema), compilers)
+  const check = isZodSchema(schema)
+    ? buildZodCheck(schema, compilers)
+    : withoutChanges(buildCheck(schema, compilers))
   return (info) => {
     const result = check(info)
-    if (!(result instanceof Mismatch)) return info
+    if (!(result instanceof Mismatch)) return result
     // A JSON Schema describes the JSON form: a `Date` matches `{ type: 'string' }`.
     if (!(check(JSON.parse(JSON.stringify(info))) instanceof Mismatch)) return info
     throw new TypeError(`an info does not match its schema: ${result.message}`)
+  }
+}
+
+/**
+ * Parses the output side of the schema, which applies everything except transforms.
+ *
+ * Compatibility (0.4.0): programs rely on defaults, coercion and stripping for the infos of workers
+ * and of older nodes. They may also publish the input form, such as a string for a date codec.
+ */
+function buildZodCheck (schema: object, compilers: MessageCompilers): Check {
+  const outputSchema = toOutputSchema(schema)
+  const checkOutput = buildCheck(outputSchema, compilers)
+  if (outputSchema === schema) return checkOutput
+  const checkInput = buildCheck(schema, compilers)
+  return (info) => {
+    const output = checkOutput(info)
+    if (!(output instanceof Mismatch)) return output
+    const decoded = checkInput(info)
+    return decoded instanceof Mismatch ? output : decoded
+  }
+}
+
+/** Other libraries have no common way to skip transforms, so only their verdict is used. */
+function withoutChanges (check: Check): Check {
+  return (info) => {
+    const result = check(info)
+    return result instanceof Mismatch ? result : info
   }
 }

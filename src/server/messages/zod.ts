@@ -24,10 +24,14 @@ interface ZodSchema {
   }
 }
 
+interface ZodCheck {
+  readonly _zod: { readonly def: { readonly check?: string } }
+}
+
 // A `z.lazy` may create a new schema at each level, so a search cannot rely on finding a cycle.
 const MAX_SEARCHED_SCHEMAS = 10_000
 
-function isZodSchema (value: unknown): value is ZodSchema {
+export function isZodSchema (value: unknown): value is ZodSchema {
   return (value as Partial<ZodSchema> | null | undefined)?._zod?.run !== undefined
 }
 
@@ -62,8 +66,18 @@ export function zodEncode (schema: object, value: unknown): unknown {
  * transform has no schema, so any value is accepted there. Other schemas are returned unchanged.
  */
 export function toOutputSchema (schema: object): object {
-  const hasTransform = contains(schema, ({ type }) => type === 'pipe' || type === 'transform')
+  const hasTransform = contains(schema, (def) =>
+    def.type === 'pipe' || def.type === 'transform' || checksOf(def).some(isOverwrite))
   return hasTransform ? copyOutputSide(schema, new Map()) as object : schema
+}
+
+function checksOf ({ checks = [] }: ZodDefinition): readonly ZodCheck[] {
+  return checks as readonly ZodCheck[]
+}
+
+/** zod stores a transform that keeps the type, such as `overwrite` or `trim`, as a check. */
+function isOverwrite (check: ZodCheck): boolean {
+  return check._zod.def.check === 'overwrite'
 }
 
 function copyOutputSide (value: unknown, copies: Map<ZodSchema, ZodSchema>): unknown {
@@ -82,6 +96,7 @@ function copyOutputSide (value: unknown, copies: Map<ZodSchema, ZodSchema>): unk
   if (def.type === 'lazy') fields.getter = () => copy(innerType)
   if (def.type === 'object') fields.shape = mapLazily(def.shape as object, copy)
   if (def.type === 'transform') fields.transform = (same: unknown) => same
+  fields.checks = checksOf(def).filter((check) => !isOverwrite(check))
   const schema = new Schema(fields as ZodDefinition)
   copies.set(value, schema)
   return schema
