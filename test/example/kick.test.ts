@@ -76,6 +76,12 @@ void t.test('a ban takes effect when a node reconnects to its broker', async (t)
   t.strictSame(await ann.closed, BANNED)
 })
 
+void t.test('a connection is closed with 1011 if the ban cannot be checked', async (t) => {
+  const { far } = await startKick(t, { has: () => Promise.reject(new Error('database down')) })
+  const ann = await connect(t, far.url('/ws/app?user=ann'))
+  t.equal((await ann.closed).code, 1011)
+})
+
 const startRooms = (t: Teardown) => startNodes(t, 'recipes/end-room', { endedRooms: new Set() })
 
 void t.test('ending a room ends its joins on all nodes, and keeps other rooms', async (t) => {
@@ -103,4 +109,16 @@ void t.test('a room that has ended during a broker outage rejects the rejoin', a
   network.goUp(farEngine)
   await until(() => room.errors.length === 1)
   t.match(room.errors[0], { statusCode: 410 })
+})
+
+void t.test('a join is retried if the room cannot be checked', async (t) => {
+  let checks = 0
+  const has = async () => {
+    if (++checks === 1) throw new Error('database down')
+    return false
+  }
+  const server = await startPlugin(t, 'recipes/end-room', { options: { endedRooms: { has } } })
+  const client = openClient(t, server.url('/ws/meetings'))
+  const room = await joinRoom(client, { event: 'open', room: 'a' })
+  t.strictSame([room.errors, checks], [[], 2])
 })

@@ -1,4 +1,5 @@
 import t from 'tap'
+import { startProxy } from '../helpers/proxy.ts'
 import { until } from '../helpers/until.ts'
 import { createNetwork, joinRoom, openClient, startPlugin } from './helpers.ts'
 
@@ -30,4 +31,18 @@ void t.test('sends a summary to a second join of the same connection', async (t)
   const second = await joinRoom(client, HALL)
   await until(() => second.messages.length === 1)
   t.match(second.messages, [{ count: 1, nicks: ['ann'] }])
+})
+
+void t.test('rejects an invalid room, and rejoins the valid one after a restart', async (t) => {
+  const before = await startPlugin(t, 'recipes/large-room')
+  const proxy = await startProxy(t, before.port)
+  const client = openClient(t, `ws://127.0.0.1:${proxy.port}/ws/large-rooms?nick=ann`)
+  const invalid = await joinRoom(client, { event: 'open', room: '' })
+  t.match(invalid.errors, [{ statusCode: 400 }])
+  const hall = await joinRoom(client, HALL)
+
+  proxy.targetPort = (await startPlugin(t, 'recipes/large-room')).port
+  await before.app.close()
+  await until(() => hall.joins.length === 2 && hall.messages.length > 0)
+  t.match(hall.messages, [{ count: 1 }])
 })

@@ -18,7 +18,7 @@ async function start (t: Teardown) {
   }
   const laptop = await play(proxy.port)
   await walk(laptop)
-  return { proxy, laptop, playOnPhone: () => play(server.port) }
+  return { server, proxy, laptop, playOnPhone: () => play(server.port) }
 }
 
 const walk = (client: AnyClient) => client.request({ event: 'walk' }, { retry: true })
@@ -36,7 +36,7 @@ void t.test('a page that reconnects continues with its state', async (t) => {
 })
 
 void t.test('a laptop that wakes up does not take over from the phone', async (t) => {
-  const { proxy, laptop, playOnPhone } = await start(t)
+  const { server, proxy, laptop, playOnPhone } = await start(t)
   proxy.blackHole()
   const phone = await playOnPhone()
   await walk(phone)
@@ -44,6 +44,7 @@ void t.test('a laptop that wakes up does not take over from the phone', async (t
   proxy.cut()
   t.strictSame(await untilClosed(laptop), ENDED)
   t.strictSame(await walk(phone), { steps: 3 })
+  t.strictSame(server.logs, [])
 })
 
 void t.test('an invalid request leaves the state unchanged', async (t) => {

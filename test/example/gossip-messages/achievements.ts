@@ -25,7 +25,6 @@ const listed = (total: number, ...achievements: object[]) =>
 const titled = (titles: string) => [...titles].map((title) => ({ title }))
 const EVENTS = ['sync', 'create', 'update', 'delete'].map((name) => `achievements/${name}`)
 
-/** Section 9 of the protocol. */
 export const ACHIEVEMENTS: Table = {
   'each request fails without the flag "achievements"': [{ A: {} },
     ...each(EVENTS, (event) => [['A', event, { title: 'T' }, 'missing support for "achievements"']])

@@ -10,7 +10,6 @@ const hears = (who: string, game: string, message: string, name = ''): Step =>
   [who, 'isNotified', 'channels/broadcast', talk(game, name, message)]
 const nameOf = (n: number) => `ch-${`${n}`.replace(/\d/g, (digit) => 'abcdefghij'[+digit]!)}`
 
-/** Section 5 of the protocol. */
 export const CHANNELS: Table = {
   'channels/subscribe accepts 3 to 15 letters, - and _; the error for another name contains it': [
     { A: {}, A2: {} },
@@ -92,7 +91,6 @@ const signs = (who: string, way: 'in' | 'out', name: string, error?: string): St
 const sees = (who: string, way: 'in' | 'out', name: string): Step =>
   [who, 'isNotified', `players/sign-${way}`, { game: '@A', name }]
 
-/** Section 6 of the protocol. */
 export const PLAYERS: Table = {
   'each request fails without the flag "players"': [{ A: {} },
     ...each(['players/sign-in', 'players/sign-out', 'players/status'], (event) =>
@@ -182,7 +180,6 @@ const tells = (more: object = {}, error?: string): Step =>
 const isTold = (who: string, more: object = {}): Step =>
   [who, 'isNotified', 'tells/receive', { ...received, ...more }]
 
-/** Section 7 of the protocol. */
 export const TELLS: Table = {
   'tells/send is confirmed, and delivered to the sockets of the game that have the flag': [
     { ...pair, B2: all, B3: {}, C: all }, tells(), isTold('B B2'), ['A B B3 C', 'getsNothing']
@@ -248,7 +245,6 @@ const about = (game: string, more: object = {}) => ({
   }
 })
 
-/** Section 8 of the protocol. */
 export const GAMES: Table = {
   'games/connect is sent for the first socket of a game, to the other games with the flag': [
     { A: games, B: {}, C: null, C2: null },

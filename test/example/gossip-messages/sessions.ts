@@ -27,7 +27,7 @@ export function enters (who: string, payload: object = {}): Step[] {
 const nested = (levels: number, open: string, close: string, inner = '') =>
   open.repeat(levels) + inner + close.repeat(levels)
 
-/** Sections 1 and 2 of the protocol. */
+/** Frames, refs and responses. */
 export const ENVELOPE: Table = {
   'a binary frame gets the status "unknown", before and after authentication': [{ A: null, B: {} },
     ['A', 'sends', Buffer.from('{"event":"heartbeat"}'), UNKNOWN],
@@ -84,7 +84,7 @@ export const ENVELOPE: Table = {
   ]
 }
 
-/** Section 3 of the protocol: requests that reach no handler, or fail in one. */
+/** Requests that reach no handler, or fail in one. */
 export const MALFORMED: Table = {
   'text that is not JSON gets the status "unknown", before and after authentication': [
     { A: null, B: {} },
@@ -195,7 +195,6 @@ const REFUSED: Readonly<Record<string, Readonly<Record<string, object>>>> = {
   }
 }
 
-/** Section 4 of the protocol. */
 export const AUTHENTICATION: Table = {
   'the answer has no ref, and is followed by an error for each invalid channel and a heartbeat': [
     { A: null },
@@ -267,7 +266,6 @@ const abuses = (event: string, channel: string, ref?: number): Step[] => [
   ['A', 'isClosed', 4000]
 ]
 
-/** Section 10 of the protocol. */
 export const LIMITS: Table = {
   '100 frames are accepted; the next ten fail without event and ref, the last closes the socket': [
     { A: null },
