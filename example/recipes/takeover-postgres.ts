@@ -64,8 +64,11 @@ export const takeoverPostgres: FastifyPluginAsyncTypebox<{ db: Pool }> = async (
           }
         }
       },
-      async terminate (_reason, { name, progress }, ws) {
-        await players.save(name, ws.id, progress)
+      async terminate (_reason, state, ws) {
+        // There is no state if `init` has rejected the connection.
+        if (state !== undefined) {
+          await players.save(state.name, ws.id, state.progress)
+        }
       }
     }
   })

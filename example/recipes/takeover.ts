@@ -55,8 +55,11 @@ export const takeover: FastifyPluginAsyncTypebox = async (app) => {
           }
         }
       },
-      terminate (_reason, { player, steps }) {
-        player.steps = steps
+      terminate (_reason, state) {
+        // There is no state if `init` has rejected the connection.
+        if (state !== undefined) {
+          state.player.steps = state.steps
+        }
       }
     }
   })

@@ -26,7 +26,7 @@ void t.test('a large union is split into named messages', async (t) => {
   const { document } = await describe(t, exampleRoutes)
   const { messages } = document.channels['socket']!
   t.ok(Object.keys(messages).length > 30)
-  const title = 'Tell a player of another game something'
+  const title = 'Send a private message to a player of another game'
   t.match(messages['receive.tells.send'], { name: 'tells/send', title })
 })
 

@@ -79,6 +79,7 @@ void t.test('takeover: a laptop that wakes up does not replace the phone', optio
   proxy.cut()
   t.strictSame(await untilClosed(laptop), { code: 4409, reason: 'the session has ended' })
   t.strictSame(await act(phone, 'walk'), { steps: 3, coins: 10 })
+  t.strictSame(server.logs, [])
 })
 
 void t.test('takeover: charges a retried payment once', options, async (t) => {
