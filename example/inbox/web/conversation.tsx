@@ -28,7 +28,9 @@ export function Conversation ({ session, summary, outbox, draft, onDraftChange }
 
   // On a narrow screen the list is now hidden, and with it the link that had the focus.
   const heading = useRef<HTMLHeadingElement>(null)
-  useEffect(() => heading.current?.focus(), [])
+  useEffect(() => {
+    heading.current?.focus()
+  }, [])
 
   function handleChange (text: string): void {
     onDraftChange(text)
