@@ -1,7 +1,7 @@
 import { transformSync } from 'esbuild'
 import t, { type Test } from 'tap'
 import { Type } from 'typebox'
-import { topic, typed } from '../../src/index.ts'
+import { topic, typed, websock } from '../../src/index.ts'
 import { connect } from '../../src/testing/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { buildApp } from '../helpers/server.ts'
@@ -36,8 +36,8 @@ async function startNodes (t: Test, afterCheck = async (): Promise<void> => {}) 
   }
 
   async function startNode () {
-    const { app } = buildApp(t, { plugin: { engine: network.createEngine() } })
-    await app.after()
+    const { app } = buildApp(t)
+    await app.register(websock, { engine: network.createEngine() })
     const scope = { app, topic, typed, Type, ...declared }
     // eslint-disable-next-line no-new-func -- the code is a block of the guide
     const run = new Function(...Object.keys(scope), `${code}; return removeMember`)

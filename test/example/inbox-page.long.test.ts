@@ -41,7 +41,7 @@ void t.test('a reload keeps the login, the conversation and its history', { skip
   await ann.shows(t, '.entry p', ['before the reload'])
 })
 
-void t.test('conversations share one connection and keep their own content', { skip }, async (t) => {
+void t.test('each conversation has its own content, on one connection', { skip }, async (t) => {
   const ann = await openInbox(t, await startExample(t))
   const urls: string[] = []
   ann.page.on('websocket', (socket) => urls.push(socket.url()))

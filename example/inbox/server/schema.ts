@@ -7,7 +7,7 @@ const Id = Type.String({ maxLength: 32, description: 'A conversation', examples:
 const At = Type.Integer({ description: 'Unix time in milliseconds' })
 const Names = Type.Array(Type.String())
 
-const Summary = Type.Object({ id: Id, customer: Type.String(), subject: Type.String() })
+const Listed = Type.Object({ id: Id, customer: Type.String(), subject: Type.String() })
 
 const Said = Type.Object({
   event: Type.Literal('said'),
@@ -50,7 +50,7 @@ export const schema = {
     send: Type.Union([Said, VoucherSent, Typing, Viewers, TokenQuestion]),
     answer: Type.Object({ token: Type.String({ maxLength: 1024 }) }),
     joins: {
-      list: Type.Array(Summary),
+      list: Type.Array(Listed),
       preview: Type.Object({ question: Type.String() }),
       open: Type.Object({ question: Type.String(), viewers: Names })
     },
@@ -62,10 +62,11 @@ export const schema = {
 }
 
 /** A conversation as the list shows it. */
-export type Summary = Static<typeof Summary>
+export type Summary = Static<typeof Listed>
 /** An entry in the history of a conversation. */
 export type Entry = Static<typeof Said | typeof VoucherSent>
-export type Typing = Static<typeof Typing>
+/** The signal that someone is typing. */
+export type TypingSignal = Static<typeof Typing>
 
 /** The state of a connection. */
 export interface State {

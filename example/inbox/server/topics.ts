@@ -1,5 +1,5 @@
 import { topic, type Websock } from 'fastify-websock'
-import type { Entry, Typing } from './schema.ts'
+import type { Entry, TypingSignal } from './schema.ts'
 
 /** How many entries of a conversation are stored. */
 export const HISTORY_LENGTH = 200
@@ -14,7 +14,7 @@ export function historyOf (id: string) {
 
 /** Who has a conversation open, and who is typing. Neither is worth storing. */
 export function activityOf (id: string) {
-  return topic<{ Message: Typing }>(`inbox activity ${id}`)
+  return topic<{ Message: TypingSignal }>(`inbox activity ${id}`)
 }
 
 /** Returns the names present on a topic, once each even if someone has several tabs open. */
