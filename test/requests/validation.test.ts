@@ -191,6 +191,23 @@ const STARTUP_MISTAKES: Record<string, [schemas: object, handler: object, messag
   'a reply schema that does not compile': [
     { replies: { buy: { type: 'nothing' } } }, { on }, /`schema.websocket.replies.buy` cannot be/
   ],
+  'a request whose `ref` is required': [
+    { receive: strictKind('buy', { ref: { type: 'string' } }), replies: { buy: {} } },
+    { on },
+    /it requires `ref` for `replies.buy`.*remove `ref` from the schema/
+  ],
+  'a join whose `since` is required by a zod union': [
+    {
+      receive: z.discriminatedUnion('event', [
+        z.object({ event: z.literal('sell'), ref: z.string() }),
+        z.object({ event: z.literal('buy'), since: z.string(), at: z.date() })
+      ]),
+      send: typed(),
+      joins: { buy: z.null() }
+    },
+    { on, handleIn () {} },
+    /it requires `since` for `joins.buy`/
+  ],
   'an array of replies': [{ replies: [] }, { on }, /the reply schema of each kind/],
   'a mapError that is not a function': [
     { replies: { buy: {} } }, { on, mapError: {} }, /`websocketHandler.mapError` must be a function/
@@ -203,5 +220,30 @@ for (const [name, [schemas, handler, message]] of Object.entries(STARTUP_MISTAKE
     await t.rejects(startUntyped(t, { schema: { websocket }, websocketHandler: { ...handler } }), {
       message
     })
+  })
+}
+
+const replyWithRef: Callback = ({ ref }, _state, ws) => ws.reply(ref)
+const text = { type: 'string' }
+const ACCEPTED_FIELDS: Record<string, { properties: object, required?: string[] }> = {
+  'an optional `ref`': { properties: { ref: text } },
+  'a required `since`, which only joins reserve': {
+    properties: { since: text }, required: ['since']
+  }
+}
+
+for (const [name, { properties, required = [] }] of Object.entries(ACCEPTED_FIELDS)) {
+  void t.test(`accepts a request with ${name}`, async (t) => {
+    const receive = {
+      type: 'object',
+      properties: { event: { const: 'buy' }, ...properties },
+      required: ['event', ...required]
+    }
+    const server = await startUntyped(t, {
+      schema: { websocket: { receive, replies: { buy: typed() } } },
+      websocketHandler: { on: { event: { buy: replyWithRef } } }
+    })
+    const peer = await connectPeer(t, server)
+    t.strictSame(await peer.ask({ event: 'buy', ref: 1, since: 'May' }), { $reply: 1, result: '1' })
   })
 }

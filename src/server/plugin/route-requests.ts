@@ -9,14 +9,15 @@ import type { EncodeOptions } from '../messages/encode.ts'
 import { findKindMistake, pathOf, type RequestKinds } from '../messages/requests/kinds.ts'
 import { buildParse, type Parse } from '../messages/requests/parse.ts'
 import { buildEncodeResult, buildReplyEncoder } from '../messages/requests/reply-encoder.ts'
+import { findRequiredLibraryField } from '../messages/requests/required-fields.ts'
 import { compileSchema, type RouteSchemas } from './route-schemas.ts'
 
 /**
- * Checks a route's `replies` and `joins` against its handler, and returns their kinds. Returns
- * undefined for a route that has neither.
+ * Checks a route's `replies` and `joins` against its handler and its other schemas, and returns
+ * their kinds. Returns undefined for a route that has neither.
  */
 export function checkRequestKinds (
-  handler: AnyHandler, { kinds, send }: RouteSchemas, route: string
+  handler: AnyHandler, { kinds, receive, send }: RouteSchemas, route: string
 ): RequestKinds | undefined {
   if (kinds === undefined) return undefined
   const mistake = findKindMistake(handler, kinds)
@@ -31,7 +32,12 @@ export function checkRequestKinds (
     throw new FST_WEBSOCK_INVALID_SCHEMA(route, 'joins', why)
   }
   const [field = ''] = Object.keys(handler.on ?? {})
-  return { field, all: new Map(kinds.map((kind) => [kind.name, kind])), hasJoins }
+  const requestKinds = { field, all: new Map(kinds.map((kind) => [kind.name, kind])), hasJoins }
+  const requiredField = findRequiredLibraryField(requestKinds, receive)
+  if (requiredField !== undefined) {
+    throw new FST_WEBSOCK_INVALID_SCHEMA(route, 'receive', requiredField)
+  }
+  return requestKinds
 }
 
 /** Compiles the reply schemas for one codec, and builds the parser for incoming requests. */
