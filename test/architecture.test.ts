@@ -44,7 +44,8 @@ const RULES: Readonly<Record<string, readonly [ours: string, packages: string]>>
   ],
   connection: [
     'deprecated wire/.* protocol/deflate transport/.* errors log foreign-value event-loop ' +
-    'questions async-context lifecycle maps bytes handler/.* options/(check|options) telemetry/.*',
+    'questions async-context lifecycle maps bytes with-timeout handler/.* ' +
+    'options/(check|options) telemetry/.*',
     'node:.* type:fastify'
   ],
   messages: [

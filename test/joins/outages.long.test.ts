@@ -70,6 +70,25 @@ void t.test('a join that catches the outage still fails with 503', withRedis, as
   t.equal(await peer.state(), null)
 })
 
+void t.test('a join that awaits ws.subscriptionReady fails with 503', withRedis, async (t) => {
+  const { peer, websock, logs, goDown, goUp } = await startOnRedis(t, {
+    joins: {
+      async snapshot (_message, _state, ws) {
+        ws.subscribe('prices')
+        return ws.reply(await ws.subscriptionReady('prices'))
+      }
+    }
+  })
+  await goDown()
+  peer.send({ event: 'snapshot', ref: 1 })
+  await until(() => peer.client.received.length > 0)
+  t.strictSame(await peer.next(), { $reply: 1, error: UNAVAILABLE })
+  t.strictSame(countHeld(websock), [0, 0, 0])
+  await goUp()
+  t.equal((await peer.ask({ event: 'snapshot', ref: 2 })).result, true)
+  t.strictSame(logs.filter(({ msg }) => msg === 'a websocket callback failed'), [])
+})
+
 void t.test('an unconfirmed ws.append closes with 1013 and no reply', withRedis, async (t) => {
   const unhandled = watchProcess(t, 'unhandledRejection')
   const { server, logs, goDown } = await startOnRedis(t, { requests: APPENDERS })

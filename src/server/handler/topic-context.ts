@@ -74,6 +74,7 @@ export interface TopicContext<in Send, in Info> {
    *
    * The promise stays pending while the broker is unavailable. Await it in `init`, where
    * `initTimeoutMs` limits the wait and then closes with 1011, and reload data in `handleGap`.
+   * In a join, it resolves with false after 5 seconds, and the join fails with 503 and is retried.
    *
    * @throws FST_WEBSOCK_INVALID_TOPIC, as a rejection.
    */

@@ -10,7 +10,7 @@ export class Join {
   /** The `$topic` of the kept topic that it follows. */
   cursorTag: string | undefined
   followed: Followed = { recovered: false, position: '' }
-  /** Set if the join must fail whatever its callback returns: it was revoked, or has no history. */
+  /** Set if the join must fail whatever its callback returns: after a revocation or an outage. */
   failure: Error | undefined
 
   constructor (readonly ref: RequestRef) {}

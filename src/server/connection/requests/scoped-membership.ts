@@ -7,10 +7,12 @@ import {
   FST_WEBSOCK_KEPT_TOPIC,
   FST_WEBSOCK_LIMIT_REACHED,
   FST_WEBSOCK_TOO_MANY_JOINS,
+  FST_WEBSOCK_UNCONFIRMED,
   FST_WEBSOCK_UNSUBSCRIBED
 } from '../../errors.ts'
 import type { AppendOptions } from '../../handler/topic-context.ts'
 import type { Followed, KeptTopic } from '../../handler/topic.ts'
+import { within } from '../../with-timeout.ts'
 import { Membership, type MembershipOwner } from '../membership.ts'
 import type { Cursor } from '../route-context.ts'
 import { Holdings } from './holdings.ts'
@@ -36,6 +38,12 @@ interface TrackedEntry {
 
 /** Owns what was added outside of requests, and what successful requests have added. */
 const CONNECTION: Scope = { type: 'connection' }
+
+/**
+ * How long a join waits in `ws.subscriptionReady`. It is longer than the 3 s by which an
+ * unresponsive node can delay readiness.
+ */
+const READY_TIMEOUT_MS = 5_000
 
 /** Creates the kind of membership that the connection's route needs. */
 export function createMembership (connection: ScopedMembershipOwner): Membership {
@@ -231,6 +239,19 @@ export class ScopedMembership extends Membership<ScopedMembershipOwner> {
     // What arrived through the connection's own subscription is still delivered, as on any route.
     if (holders.length > 0 && !holders.includes(CONNECTION)) this.#discardQueued(topic)
     for (const scope of holders) if (scope.type === 'join') this.#revoke(scope)
+  }
+
+  /** In a join, an outage fails that join. Waiting it out would block the connection's mailbox. */
+  override async subscriptionReady (topic: string): Promise<boolean> {
+    const join = this.#current
+    const ready = super.subscriptionReady(topic)
+    if (join.type !== 'join') return ready
+    return within(READY_TIMEOUT_MS, ready).catch(() => {
+      // A callback that has returned without waiting blocks nothing.
+      if (join !== this.#current) return ready
+      join.failure ??= new FST_WEBSOCK_UNCONFIRMED('the subscription', topic)
+      return false
+    })
   }
 
   override track (topic: string, key: string, meta: unknown): void {
