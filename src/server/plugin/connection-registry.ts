@@ -9,7 +9,7 @@ import {
 } from '../errors.ts'
 import type { ResolvedOptions } from '../options/options.ts'
 import { retryLater, type Refusal } from '../upgrade/handshake.ts'
-import { Obstacles } from './obstacles.ts'
+import { Obstacles } from './slot-prober.ts'
 
 /**
  * Tracks the app's connections and decides whether to admit new ones.
