@@ -9,7 +9,7 @@ import {
 } from '../errors.ts'
 import type { ResolvedOptions } from '../options/options.ts'
 import { retryLater, type Refusal } from '../upgrade/handshake.ts'
-import { Obstacles } from './slot-prober.ts'
+import { SlotProber } from './slot-prober.ts'
 
 /**
  * Tracks the app's connections and decides whether to admit new ones.
@@ -28,7 +28,7 @@ export class ConnectionRegistry {
   readonly #connections = new Map<string, { connection: Connection | undefined }>()
   #openSockets = 0
   readonly #countByKey = new Map<string, number>()
-  readonly #obstacles = new Obstacles(() => this.values())
+  readonly #slotProber = new SlotProber(() => this.values())
   #draining = false
   #empty: Promise<void> | undefined
   #resolveEmpty: (() => void) | undefined
@@ -53,7 +53,7 @@ export class ConnectionRegistry {
     const { maxConnections, maxConnectionsPerKey } = this.#options
     if (this.#draining) return retryLater(new FST_WEBSOCK_DRAINING())
     if (maxConnections !== undefined && this.#openSockets >= maxConnections) {
-      this.#obstacles.refused(undefined)
+      this.#slotProber.onRejected(undefined)
       return retryLater(new FST_WEBSOCK_TOO_MANY_CONNECTIONS())
     }
     if (maxConnectionsPerKey === undefined) return undefined
@@ -61,7 +61,7 @@ export class ConnectionRegistry {
       typeof maxConnectionsPerKey === 'number' ? maxConnectionsPerKey : maxConnectionsPerKey.max
     const key = this.keyOf(request) ?? ''
     if ((this.#countByKey.get(key) ?? 0) < max) return undefined
-    this.#obstacles.refused(key)
+    this.#slotProber.onRejected(key)
     return new FST_WEBSOCK_TOO_MANY_CONNECTIONS_PER_KEY()
   }
 

@@ -1,35 +1,37 @@
 import type { Connection } from '../connection/connection.ts'
 import { canProbe, probe } from '../connection/heartbeat.ts'
 
-/** The connections of one limit that are pinged together, and the time until the next ones. */
+/** The most connections that one round pings for each limit. */
 const MAX_PINGED = 100
-const PAUSE_MS = 1_000
+/** The minimum time between two rounds, however many clients are rejected. */
+const ROUND_INTERVAL_MS = 1_000
 
 /**
- * Pings the connections that stand in the way of a refused one. A client that has lost its network
- * comes back before its old connection is known to be dead.
+ * Pings the connections that occupy a full connection limit, so that dead ones free their slots.
+ * A client that has lost its network reconnects before the heartbeat has detected that its old
+ * connection is dead, and would otherwise be locked out by that connection.
  */
-export class Obstacles {
+export class SlotProber {
   readonly #connections: () => Iterable<Connection>
-  /** What has refused clients: a key, or undefined for the limit of all connections. */
-  readonly #limits = new Set<string | undefined>()
+  /** The limits reached since the last round: a key, or undefined for `maxConnections`. */
+  readonly #reachedLimits = new Set<string | undefined>()
   #timer: NodeJS.Timeout | undefined
 
   constructor (connections: () => Iterable<Connection>) {
     this.#connections = connections
   }
 
-  /** A client was refused: there are too many connections with this key, or in all. */
-  refused (key: string | undefined): void {
-    this.#limits.add(key)
+  /** Called when a client is rejected by the limit of this key, or without one by the total. */
+  onRejected (key: string | undefined): void {
+    this.#reachedLimits.add(key)
     if (this.#timer === undefined) this.#ping()
   }
 
   #ping (): void {
     this.#timer = undefined
-    if (this.#limits.size === 0) return
-    const silent = new Map(Array.from(this.#limits, (key) => [key, [] as Connection[]]))
-    this.#limits.clear()
+    if (this.#reachedLimits.size === 0) return
+    const silent = new Map(Array.from(this.#reachedLimits, (key) => [key, [] as Connection[]]))
+    this.#reachedLimits.clear()
     const all = silent.get(undefined)
     for (const connection of this.#connections()) {
       const { ending, liveness, options: { key } } = connection
@@ -39,18 +41,19 @@ export class Obstacles {
       if (group !== undefined) insert(group, connection)
     }
     for (const connection of [...silent.values()].flat()) probe(connection, connection.appIo.loop)
-    this.#timer = setTimeout(() => this.#ping(), PAUSE_MS).unref()
+    this.#timer = setTimeout(() => this.#ping(), ROUND_INTERVAL_MS).unref()
   }
 }
 
-/** Keeps the connections that have been silent for longest, in order. */
+/** Inserts into a sorted group, keeping only the connections that have been silent longest. */
 function insert (group: Connection[], connection: Connection): void {
-  const at = group.findLastIndex((other) => heardAt(other) <= heardAt(connection)) + 1
+  const since = silentSince(connection)
+  const at = group.findLastIndex((other) => silentSince(other) <= since) + 1
   if (at >= MAX_PINGED) return
   group.splice(at, 0, connection)
   if (group.length > MAX_PINGED) group.pop()
 }
 
-function heardAt ({ liveness, openedAt }: Connection): number {
+function silentSince ({ liveness, openedAt }: Connection): number {
   return Math.max(liveness.heardAt, openedAt)
 }
