@@ -4,6 +4,9 @@ import type { Browser, Page } from 'playwright-core'
 import tap from 'tap'
 import type { Teardown } from './server.ts'
 
+/** Tests suspend, reload and stop these programs with Unix signals. */
+const BROKERS = ['redis-server', 'nats-server', 'postgres', 'pgbouncer']
+
 export function findProgram (name: string): string | undefined {
   const file = process.platform === 'win32' ? `${name}.exe` : name
   return (process.env['PATH'] ?? '').split(delimiter).map((folder) => join(folder, file))
@@ -17,21 +20,25 @@ export function findProgram (name: string): string | undefined {
     })
 }
 
-/** A reason to skip a test without this program. With CI=true it fails instead. */
+/**
+ * Returns a reason to skip a test if the program is missing. With CI=true the test fails instead.
+ */
 export function skipWithout (name: string): string | false {
+  const skip = BROKERS.includes(name) && skipOnWindows(`Controlling ${name} with signals`)
+  if (skip !== false) return skip
   return findProgram(name) !== undefined || process.env['CI'] === 'true'
     ? false
     : `${name} is not on the PATH`
 }
 
-/** A reason to skip a test on Windows, which lacks the named feature. False on other systems. */
+/** Returns a reason to skip a test on Windows, which lacks the named feature. Otherwise false. */
 export function skipOnWindows (feature: string): string | false {
   return process.platform === 'win32' && `${feature} is not available on Windows`
 }
 
 let browser: Promise<Browser> | undefined
 
-/** Opens a page without cookies, storage and cache. `problems`: errors that it throws or logs. */
+/** Opens a page in a fresh browser context. `problems` collects the errors it throws or logs. */
 export async function openPage (
   t: Teardown,
   url: string

@@ -7,6 +7,7 @@ import t from 'tap'
 import ts from 'typescript'
 import * as client from '../../src/client/index.ts'
 import * as plugin from '../../src/index.ts'
+import { skipOnWindows } from '../helpers/browser.ts'
 import { pack } from '../helpers/pack.ts'
 import { LONG } from '../helpers/scale.ts'
 
@@ -19,8 +20,8 @@ const fixtures = join(__dirname, 'consumers')
 const CONSUMER = ['fastify', '@types/node', 'ws', '@types/ws', 'prom-client']
 
 const { ModuleKind, ModuleResolutionKind } = ts
-/** Compiling the types takes most of the time. */
-const skip = LONG ? false : 'in the long run'
+/** Type checks take most of the time, so they run only in `npm run test:long`. */
+const skip = LONG ? false : 'runs in npm run test:long'
 const RESOLUTIONS: Record<string, ts.CompilerOptions> = {
   node10: { module: ModuleKind.CommonJS, moduleResolution: ModuleResolutionKind.Node10 },
   node16: { module: ModuleKind.Node16, moduleResolution: ModuleResolutionKind.Node16 },
@@ -28,10 +29,10 @@ const RESOLUTIONS: Record<string, ts.CompilerOptions> = {
   bundler: { module: ModuleKind.ESNext, moduleResolution: ModuleResolutionKind.Bundler }
 }
 
-/** The types of an entry for `require`, as node10 resolves it. */
+/** Returns an entry's declaration file for `require`, as node10 resolution finds it. */
 const typesOf = ({ types, default: fallback }: any): string => types ?? fallback.types
 
-void t.test('an install without devDependencies, from any folder, builds nothing', async (t) => {
+void t.test('prepare skips the build without devDependencies, in any folder', async (t) => {
   const checkout = await mkdtemp(join(tmpdir(), 'fastify-websock-'))
   t.teardown(() => rm(checkout, { recursive: true, force: true }))
   await cp(join(root, 'scripts'), join(checkout, 'scripts'), { recursive: true })
@@ -39,17 +40,17 @@ void t.test('an install without devDependencies, from any folder, builds nothing
   t.match(stderr, 'the devDependencies are not installed')
 })
 
-void t.test('the package', async (t) => {
+void t.test('the package', { skip: skipOnWindows('Installing with symlinks') }, async (t) => {
   const dir = await mkdtemp(join(tmpdir(), 'fastify-websock-'))
   t.teardown(() => rm(dir, { recursive: true, force: true }))
   const manifest = JSON.parse(await readFile(join(root, 'package.json'), 'utf8'))
   const { tarball, size, unpackedSize } = await pack(dir)
 
-  await t.test('is well formed for publint', async (t) => {
+  await t.test('passes publint', async (t) => {
     await t.resolves(run(join(modules, '.bin/publint'), ['--strict', tarball]))
   })
 
-  await t.test('has types for attw, in all ways to resolve them', { skip }, async (t) => {
+  await t.test('passes attw in every module resolution mode', { skip }, async (t) => {
     const { stdout } = await run(join(modules, '.bin/attw'), [tarball, '--format', 'json'])
     const { analysis, problems } = JSON.parse(stdout)
     t.equal(analysis.types.kind, 'included')
@@ -67,7 +68,7 @@ void t.test('the package', async (t) => {
     t.ok(pages.includes('authentication.md'))
   })
 
-  await t.test('is as large as the installation page says, and no larger', async (t) => {
+  await t.test('matches the size on the installation page', async (t) => {
     const page = await readFile(join(root, 'docs/getting-started/installation.md'), 'utf8')
     const [, packed, unpacked] = /(\d+) kB packed, (\d+) kB unpacked/.exec(page) ?? []
     for (const [stated, bytes] of [[packed, size], [unpacked, unpackedSize]] as const) {
@@ -77,12 +78,12 @@ void t.test('the package', async (t) => {
     }
   })
 
-  await t.test('has a client for browsers: one file, without imports', async (t) => {
+  await t.test('ships the browser client as one file without imports', async (t) => {
     const file = join(dir, 'node_modules/fastify-websock/dist/client/index.mjs')
     t.notMatch(await readFile(file, 'utf8'), /\b(import|require)\b/)
   })
 
-  await t.test('has the types of each entry in all ways to resolve them', { skip }, async (t) => {
+  await t.test('has types for every entry in every resolution mode', { skip }, async (t) => {
     await cp(join(fixtures, 'every-entry.cts'), join(dir, 'every-entry.cts'))
     for (const [resolution, options] of Object.entries(RESOLUTIONS)) {
       const problems = typeCheck([join(dir, 'every-entry.cts')], {
@@ -120,7 +121,7 @@ void t.test('the package', async (t) => {
   })
 })
 
-void t.test('files that were named by their path are there, with the same names', (t) => {
+void t.test('deep imports of dist files keep working, with the same exports', (t) => {
   for (const [file, names] of Object.entries({
     'dist/index.js': plugin, 'dist/entry.js': plugin, 'dist/client/index.js': client
   })) {
@@ -131,8 +132,8 @@ void t.test('files that were named by their path are there, with the same names'
 })
 
 /**
- * The type errors in these files and in the package's declarations. Other declarations are not
- * checked. Runs in this process, because another one would take seconds to compile tsc.
+ * Returns the type errors in these files and in the package's declarations. Other declarations are
+ * not checked. Runs in this process, because a new one would take seconds to load TypeScript.
  */
 function typeCheck (files: readonly string[], options: ts.CompilerOptions): string {
   const program = ts.createProgram(files, options)
@@ -147,7 +148,7 @@ function typeCheck (files: readonly string[], options: ts.CompilerOptions): stri
   ])
 }
 
-/** Writes the JavaScript of these files. `program.emit()` would check all other declarations. */
+/** Transpiles these files. `program.emit()` would type-check all other declarations. */
 async function compile (files: readonly string[], options: ts.CompilerOptions): Promise<void> {
   for (const fileName of files) {
     const source = await readFile(fileName, 'utf8')
@@ -166,14 +167,14 @@ function textOf (problems: readonly ts.Diagnostic[]): string {
 }
 
 function run (command: string, args: readonly string[], cwd = root): Promise<{ stdout: string }> {
-  // Without the variables of tap, which would measure the coverage of each child and slow it down.
+  // Omit tap's environment variables, which would instrument each child and slow it down.
   const env = { PATH: process.env['PATH'], HOME: process.env['HOME'] }
   return execute(command, args, { cwd, env, maxBuffer: 64 * 1024 * 1024 })
 }
 
 /**
- * Installs the package like `npm install`, without the network. Only packages that it names can be
- * found.
+ * Installs the package like `npm install`, but offline. Only its declared dependencies can be
+ * resolved.
  */
 async function install (dir: string, tarball: string, dependencies: string[]): Promise<void> {
   const target = join(dir, 'node_modules/fastify-websock')

@@ -6,7 +6,7 @@ import websock, { type Engine, type EngineLog } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { countUp } from '../../src/testing/engines/node.ts'
 import { createFolder, startRedis } from '../helpers/brokers.ts'
-import { skipWithout } from '../helpers/browser.ts'
+import { skipOnWindows, skipWithout } from '../helpers/browser.ts'
 import { hear, join, room } from '../helpers/kept-rooms.ts'
 import { buildApp, type Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
@@ -39,7 +39,8 @@ const BROKERS: Readonly<Record<string, (t: Teardown) => Promise<() => Engine>>> 
 }
 
 for (const [name, startBroker] of Object.entries(BROKERS)) {
-  const skip = name === 'redis' && skipWithout('redis-server')
+  const skip = (name === 'redis' && skipWithout('redis-server')) ||
+    (name === 'local' && skipOnWindows('localEngine'))
   void t.test(`${name}: a worker's messages arrive`, { skip }, async (t) => {
     const createEngine = await startBroker(t)
     const server = await startNode(t, createEngine())
