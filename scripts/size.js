@@ -1,7 +1,7 @@
 'use strict'
 
-// `npm run size`: prints what browsers load: the client, minified and gzipped, and the AsyncAPI
-// page, each file gzipped by itself. Tests check that both stay below their limits.
+// `npm run size` prints the size of what browsers load: the client, minified and gzipped, and the
+// AsyncAPI page, each file gzipped separately. Tests check that both stay below their limits.
 const { readdirSync, readFileSync } = require('node:fs')
 const { join } = require('node:path')
 const { gzipSync } = require('node:zlib')

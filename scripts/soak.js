@@ -1,6 +1,6 @@
 'use strict'
 
-// `npm run soak -- --minutes N` cuts and freezes clients' connections for N minutes, and checks
+// `npm run soak -- --minutes N` drops and stalls clients' connections for N minutes, and checks
 // that no message is lost. Then it opens and closes 50,000 connections, and checks for leaks.
 const { spawnSync } = require('node:child_process')
 const { join } = require('node:path')

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Runs the core tests (scripts/test-core.js) on each version of Node that is named: bash scripts/test-node.sh 22 24 26
+# Runs the core tests (scripts/test-core.js) on each given version of Node:
+# bash scripts/test-node.sh 22 24 26
 set -euo pipefail
 cd "$(dirname "$0")/.."
 npm run --silent build:example

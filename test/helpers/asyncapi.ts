@@ -33,7 +33,9 @@ const parser = new Parser()
 
 interface Compiler { compile (schema: { $id?: string }, meta?: boolean): unknown }
 
-/** Caches the schemas of AsyncAPI: Spectral compiles them again for each document, for a second. */
+/**
+ * Caches the AsyncAPI schemas. Spectral would spend a second recompiling them for each document.
+ */
 const { prototype } = (
   createRequire(require.resolve('@stoplight/spectral-functions'))('ajv') as {
     default: { prototype: Compiler }
@@ -48,7 +50,7 @@ prototype.compile = function (schema, meta) {
   return compiled.get($id)
 }
 
-/** The diagnostics of AsyncAPI's parser, also hints. Empty when the document is valid. */
+/** Returns the AsyncAPI parser's diagnostics, including hints. Empty for a valid document. */
 export async function diagnose (document: string | object): Promise<string[]> {
   const { diagnostics, document: parsed } = await parser.parse(
     typeof document === 'string' ? document : JSON.stringify(document)

@@ -28,7 +28,7 @@ export interface Program {
   readonly args: (port: number, folder: string) => readonly string[]
   readonly ready: RegExp
   readonly taken: RegExp
-  /** The user that runs it, if not that of the test. */
+  /** The OS user to run the program as. Default: the user that runs the test. */
   readonly user?: Pick<SpawnOptions, 'uid' | 'gid'>
 }
 
@@ -54,10 +54,10 @@ export class Broker {
 
   constructor (readonly program: Program, readonly port: number, readonly folder: string) {}
 
-  /** Undefined while it is not running. */
+  /** The process id. Undefined while the broker is not running. */
   get pid (): number | undefined { return this.#child?.pid }
 
-  /** Resolves when the broker listens. Rejects when it exits before. */
+  /** Resolves when the broker is listening. Rejects if it exits first. */
   async start (): Promise<void> {
     const path = findProgram(this.program.name)
     if (path === undefined) throw new Error(`${this.program.name} is not on the PATH`)
@@ -78,7 +78,7 @@ export class Broker {
     await this.start()
   }
 
-  /** Makes the broker read its configuration again, and waits until it has printed `done`. */
+  /** Makes the broker reload its configuration, and waits until its output matches `done`. */
   async reload (done: RegExp): Promise<void> {
     const child = this.#child
     if (child === undefined) throw new Error(`${this.program.name} is not running`)
@@ -89,7 +89,9 @@ export class Broker {
 
   signal (signal: NodeJS.Signals): void { this.#child?.kill(signal) }
 
-  /** Pauses the process. Resolves when all its threads have stopped: until then it may answer. */
+  /**
+   * Suspends the process. Waits until all threads have stopped, because any could still respond.
+   */
   async freeze (): Promise<void> {
     const child = this.#child
     child?.kill('SIGSTOP')
@@ -129,7 +131,10 @@ export async function createRedis (t: Teardown): Promise<Broker> {
   return createBroker(t, REDIS)
 }
 
-/** It is killed when the test ends. `prepare`: its `sentinel.conf`, or a function. */
+/**
+ * Starts a broker that is killed when the test ends. `prepare` is the content of `sentinel.conf`,
+ * or a function that sets up the broker's folder.
+ */
 export async function startBroker (
   t: Teardown,
   program: Program,
@@ -159,7 +164,7 @@ async function createBroker (t: Teardown, program: Program): Promise<Broker> {
   return broker
 }
 
-/** Rejects with the last output when the program ends before, or takes too long. */
+/** Waits for the expected output. Rejects with the latest output on exit or timeout. */
 async function untilPrinted (
   child: ChildProcess, { name, ready }: Pick<Program, 'name' | 'ready'>
 ): Promise<void> {
@@ -171,7 +176,7 @@ async function untilPrinted (
     }
     const timer = setTimeout(fail(`did not print ${ready}`), START_TIMEOUT_MS)
     child.once('error', reject)
-    // Not `exit`, because its last output may arrive until `close`.
+    // `close` instead of `exit`, because output can still arrive after `exit`.
     child.once('close', fail('ended'))
     for (const input of [child.stdout, child.stderr]) {
       if (input === null) continue
@@ -185,7 +190,9 @@ async function untilPrinted (
   })
 }
 
-/** A free port below those that systems give to clients: a broker that restarts needs it. */
+/**
+ * Finds a free port below the ephemeral range, so that no client takes it while a broker restarts.
+ */
 export async function findFreePort (): Promise<number> {
   const server = createServer().listen(randomInt(12_000, 32_000), '127.0.0.1')
   try {

@@ -65,7 +65,7 @@ export class Client {
   close (code?: number, reason?: string): void { this.socket.close(code, reason) }
 }
 
-/** Opens a connection and waits for the 101. Rejects with the status of a refusal. */
+/** Opens a connection and waits for the 101. Rejects with the HTTP status if the upgrade fails. */
 export async function connect (
   t: Teardown,
   url: string,
@@ -92,7 +92,7 @@ export async function connectAndSend (
   return client
 }
 
-/** Resolves with how a connection ends that sends these messages. */
+/** Connects, sends these messages, and resolves with the close code and reason. */
 export async function endAfter (...args: Parameters<typeof connectAndSend>): Promise<Closed> {
   return (await connectAndSend(...args)).closed
 }
@@ -110,7 +110,7 @@ export interface Refusal {
   json: () => { statusCode: number, code?: string, error?: string, message: string }
 }
 
-/** Resolves with the answer to a refused upgrade when TCP has ended. Rejects after a 101. */
+/** Resolves with the response to a rejected upgrade once the socket closes. Rejects after a 101. */
 export async function refused (
   url: string,
   options: ClientOptions & { protocols?: string[] } = {}

@@ -6,12 +6,12 @@ import type { Teardown } from './server.ts'
 import { until } from './until.ts'
 
 const TOPICS = 10
-/** The time around a fault in which the order of a publication and the fault is unknown. */
+/** Within this margin of a fault, it is unknown whether a publication came before or after it. */
 const MARGIN_MS = 300
-/** The library promises to notice a silent broker within this time. */
+/** The library guarantees to detect an unresponsive broker within this time. */
 const NOTICED_MS = 10_000
 
-/** A received publication. `from`: the process id of the node. */
+/** A received publication. `from` is the process id of the publishing node. */
 interface Publication { readonly from: number, readonly n: number, readonly at: number }
 interface Period { readonly from: number, readonly to: number }
 
@@ -20,7 +20,7 @@ class Session {
   readonly received: Publication[] = []
   readonly gaps: Period[] = []
   isReady = false
-  /** From this time on it must get all publications. */
+  /** From this time on, the session must receive every publication. */
   readyAt = Infinity
   closedAt = Infinity
 
@@ -39,12 +39,12 @@ class Session {
   get open (): boolean { return this.isReady && this.closedAt === Infinity }
 }
 
-/** Nodes with clients, which publish all the time. Tests disturb nodes and broker. */
+/** Nodes that publish continuously to their clients while tests inject node and broker faults. */
 export class FaultyCluster extends FaultyNodes {
   readonly sessions: Session[] = []
-  /** The times without a fault. */
+  /** The fault-free periods. */
   readonly windows: Period[] = []
-  /** By process id: when a node ended, and how many publications it counted as lost. */
+  /** By process id: when a node exited, and how many publications it counted as lost. */
   readonly ends = new Map<number, { readonly at: number, readonly lost: number }>()
   #openedAt = 0
 
@@ -58,7 +58,10 @@ export class FaultyCluster extends FaultyNodes {
     await this.#settle()
   }
 
-  /** Calls `happen` between two windows. Each session that `losesSome` selects must get a gap. */
+  /**
+   * Injects the fault `happen` between two fault-free windows. Each session that `losesSome`
+   * selects must be notified of a gap.
+   */
   async disturb (
     happen: () => unknown, losesSome: (session: Session) => boolean = () => false
   ): Promise<void> {
@@ -69,7 +72,7 @@ export class FaultyCluster extends FaultyNodes {
     await this.#settle()
   }
 
-  /** Must be called while a test disturbs the nodes. `isStopped`: the old one closes its app. */
+  /** Replaces a node. Call it inside `disturb`. With `isStopped`, the old node closes its app. */
   override async kill (index: number, isStopped = false): Promise<void> {
     const node = this.nodes[index] as ServerProcess
     await this.#noteEnd(node)
@@ -86,7 +89,9 @@ export class FaultyCluster extends FaultyNodes {
     })
   }
 
-  /** Drops all bytes between a node and the broker. The node must notice, and presence be right. */
+  /**
+   * Partitions a node from the broker. The node must detect that, and presence must stay correct.
+   */
   async cutOff (index: number, ms: number): Promise<void> {
     const node = this.nodes[index] as ServerProcess
     await this.disturb(async () => {
@@ -96,7 +101,7 @@ export class FaultyCluster extends FaultyNodes {
       const noticedMs = Date.now() - from
       if (noticedMs > NOTICED_MS) throw new Error(`noticed after ${noticedMs} ms`)
       const others = this.#open.filter((session) => session.node !== node)
-      // The node itself cannot know who has left elsewhere.
+      // The partitioned node cannot know who has left on other nodes.
       for (const each of this.nodes) {
         await this.#untilPresent(each, each === node ? this.#open : others)
       }
@@ -105,7 +110,7 @@ export class FaultyCluster extends FaultyNodes {
     }, (session) => session.node === node)
   }
 
-  /** Waits until each node's presence has exactly the open sessions. Resolves with the time. */
+  /** Waits until each node's presence lists exactly the open sessions. Resolves with the time. */
   async presenceIsRight (): Promise<number> {
     const from = Date.now()
     for (const node of this.nodes) await this.#untilPresent(node, this.#open)
@@ -124,7 +129,7 @@ export class FaultyCluster extends FaultyNodes {
 
   get #open (): Session[] { return this.sessions.filter(({ open }) => open) }
 
-  /** Connects the clients again that have lost their node. Then the next window begins. */
+  /** Reconnects the clients that lost their node, then starts the next fault-free window. */
   async #settle (): Promise<void> {
     const here = this.sessions.filter(({ closedAt }) => closedAt === Infinity)
     const names = new Set(here.map(({ name }) => name))
@@ -154,18 +159,18 @@ export class FaultyCluster extends FaultyNodes {
   #closeWindow (): void { this.windows.push({ from: this.#openedAt, to: Date.now() - MARGIN_MS }) }
 }
 
-/** Counts publications, each once for each session that must get it. */
+/** Computes delivery statistics. A publication counts once per session that should receive it. */
 export function judge ({ sessions, windows, ends }: FaultyCluster) {
   const verdict = {
     received: 0,
     twice: 0,
-    /** Publications in times without a fault, and which of them did not arrive. */
+    /** Publications in fault-free windows, and those of them that did not arrive. */
     expected: 0,
     missing: 0,
-    /** Arrived after later ones. Near a fault it is `late`: a broker may deliver what it held. */
+    /** Arrived after a later one. Near a fault it counts as `late`, because brokers buffer. */
     outOfOrder: 0,
     late: 0,
-    /** Publications missed near faults, and which of them nobody reports. */
+    /** Publications missed near a fault, and those of them for which no loss was reported. */
     lost: 0,
     unreported: 0
   }
@@ -192,14 +197,14 @@ export function judge ({ sessions, windows, ends }: FaultyCluster) {
         const isReported = isMissing &&
           gaps.some((gap) => at >= gap.from - MARGIN_MS && at <= gap.to)
         const window = windowOf(at)
-        // A session with a gap is not counted, even without a fault: the machine may have been too
-        // busy.
+        // Skip sessions that were notified of a gap. An overloaded machine can cause one even
+        // without a fault.
         if (window && !isReported && readyAt <= window.from && closedAt >= window.to) {
           verdict.expected++
           if (isMissing) verdict.missing++
         } else if (isMissing) {
           verdict.lost++
-          // Right before its node was killed, it may not have been sent.
+          // A node that was killed right afterwards may never have sent it.
           if (isReported || at > (ends.get(from)?.at ?? Infinity) - MARGIN_MS) continue
           blamed.set(from, (blamed.get(from) ?? new Set()).add(`${topic} ${n}`))
         }
@@ -212,7 +217,7 @@ export function judge ({ sessions, windows, ends }: FaultyCluster) {
   return verdict
 }
 
-/** All publications that at least one session received, and the missing numbers between them. */
+/** Lists the publications that any session received, and fills in missing sequence numbers. */
 function readPublished (readers: readonly Session[]): Publication[] {
   const nodes = new Map<number, Map<number, number>>()
   for (const { from, n, at } of readers.flatMap(({ received }) => received)) {

@@ -7,9 +7,9 @@ import { until } from './until.ts'
 export type TestNode = Awaited<ReturnType<typeof startNode>>
 
 /**
- * Starts a server whose clients join rooms at `/rooms/:room`. A client first gets `ready ADDRESS`.
- * Later it gets `info X`, `gap`, and `+KEY=META` and `-KEY` of presence. It may send `track KEY
- * META`, `untrack KEY` and `leave`.
+ * Starts a server whose clients join rooms at `/rooms/:room`. A client first receives `ready
+ * ADDRESS`, and later `info X`, `gap`, and the presence changes `+KEY=META` and `-KEY`. It can send
+ * `track KEY META`, `untrack KEY` and `leave`.
  */
 export async function startNode (
   t: Teardown, engine: Engine | undefined, routes: (app: App) => void = () => {}
@@ -82,7 +82,7 @@ export function watch (engine: Engine): Engine & { calls: string[] } {
   }
 }
 
-/** Wraps an engine, whose broker then refuses each topic for which `refuses` returns true. */
+/** Wraps an engine so that its broker rejects each topic for which `refuses` returns true. */
 export function refuseTopics (engine: Engine, refuses: (topic: string) => boolean): Engine {
   return {
     ...engine,

@@ -11,11 +11,11 @@ export interface Script {
   readonly chunks: readonly Buffer[]
   /** The first chunk is sent in the packet of the handshake. */
   readonly eager: boolean
-  /** The last two chunks and FIN are sent together, without waiting for answers. */
+  /** The last two chunks and the FIN are sent together, without waiting for responses. */
   readonly hasty: boolean
   /** Messages have at most 300 bytes. */
   readonly small: boolean
-  /** The client reads nothing until all chunks are sent. Answers may exceed the buffers of TCP. */
+  /** The client reads nothing until all chunks are sent, so responses may fill the TCP buffers. */
   readonly stuck: boolean
   /** The client resets the socket after the last chunks, or the handler closes it. */
   readonly rough: 'reset' | 'handler' | undefined
@@ -27,7 +27,7 @@ export interface Outcome {
   readonly wire: Buffer
 }
 
-/** The record of one connection's handler, on either server. */
+/** What one connection's handler observed, on either server. */
 export interface Life {
   readonly seen: string[]
   readonly ended: string[]
@@ -45,7 +45,7 @@ const LIMITS = { large: 80_000, small: 300 } as const
 const MAX_BUFFERED_BYTES = 2 ** 28
 const CLOSE_TIMEOUT_MS = 10_000
 
-/** Two servers with the same behaviour: one of this library, and one of ws. */
+/** Starts two servers that should behave identically: one with this library, one with ws. */
 export async function startServers (t: Teardown, tls?: { key: Buffer, cert: Buffer }) {
   const lives = new Map<string, Life>()
   const ours = await startServer(t, (app) => {
@@ -92,7 +92,7 @@ const handlerOf = (lives: ReadonlyMap<string, Life>): Handler => ({
   }
 })
 
-/** The functions that an answer calls, of this library's connection or of the reference's. */
+/** The operations that `answer` needs from a connection, on either server. */
 export interface Answering {
   push (messages: unknown): unknown
   stop (reason: 'normal', code: number, messages: unknown): unknown
@@ -101,13 +101,13 @@ export interface Answering {
   resume (): void
 }
 
-/** The first character of a message. It selects the answer. */
-const letterOf = (data: string | Uint8Array): string =>
+/** Returns the first character of a message, which selects the response. */
+const commandOf = (data: string | Uint8Array): string =>
   typeof data === 'string' ? data.charAt(0) : String.fromCharCode(data[0] ?? 0)
 
 export function answerControl (data: Uint8Array, ws: Answering): unknown {
-  if (letterOf(data) === 'P') return ws.push(Buffer.from(data))
-  if (letterOf(data) === 'S') return ws.stop('normal', 4001, Buffer.from(data))
+  if (commandOf(data) === 'P') return ws.push(Buffer.from(data))
+  if (commandOf(data) === 'S') return ws.stop('normal', 4001, Buffer.from(data))
 }
 
 export function answer (data: string | Uint8Array, life: Life, ws: Answering): unknown {
@@ -118,7 +118,7 @@ export function answer (data: string | Uint8Array, life: Life, ws: Answering): u
       return work()
     })
   }
-  switch (letterOf(data)) {
+  switch (commandOf(data)) {
     case 'A': return later(() => ws.push(data))
     case 'L':
       return ws.push([
@@ -152,7 +152,7 @@ export function answer (data: string | Uint8Array, life: Life, ws: Answering): u
 
 const MUCH = Array.from({ length: 5 }, (_none, i) => Buffer.alloc(2 ** 20, i))
 
-/** Runs a script on one of the servers, and sends each chunk when the last one has been handled. */
+/** Runs a script against one server. Each chunk is sent after the previous one has been handled. */
 export async function perform (
   t: Teardown,
   { ports, lives, tls }: Servers,

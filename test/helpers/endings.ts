@@ -4,7 +4,7 @@ import { until } from './until.ts'
 
 type Ws = WebsocketContext<any, any, any>
 
-/** Callbacks without types, because tests make them return invalid results. */
+/** Untyped callbacks, so that tests can return invalid results. */
 export interface Loose {
   init?: (ws: Ws) => unknown
   handleIn?: (data: string, ws: Ws, state: unknown) => unknown
@@ -13,7 +13,7 @@ export interface Loose {
   terminate?: (ws: Ws) => unknown
 }
 
-/** A server with one route that records the calls of its callbacks. Its time limits are short. */
+/** Starts a server with short timeouts and one route that records its callback calls. */
 export async function startEndings (
   t: Teardown, loose: Loose = {}, options: WebsocketOptions = {}
 ) {

@@ -13,7 +13,7 @@ import type { Proxy } from './proxy.ts'
 import { forkFixture } from './server-process.ts'
 import type { Teardown } from './server.ts'
 
-/** The error of a call while the broker is away. */
+/** The error of an engine call while the broker is unavailable. */
 export const DOWN = { code: 'FST_WEBSOCK_ENGINE_DOWN' }
 
 /** Starts an engine, and waits until it is up or down. It is stopped when the test ends. */
@@ -27,7 +27,7 @@ export async function startEngine (
   return node
 }
 
-/** Opens a connection that tries again for ever. It is closed when the test ends. */
+/** Opens a NATS connection that reconnects forever. It is closed when the test ends. */
 export async function openNats (
   t: Teardown, port: number, options: NodeConnectionOptions = {}
 ): Promise<NatsConnection> {
@@ -49,7 +49,7 @@ export async function natsHarness (t: Teardown): Promise<EngineHarness & { port:
     await write(broker.folder, subject)
     await broker.reload(/Reloaded server configuration/)
   }
-  // nats-server may leave a client that connects during a reload without an answer.
+  // nats-server may never respond to a client that connects during a reload.
   const options = { timeout: 5_000, waitOnFirstConnect: true }
   return {
     port: broker.port,
@@ -62,7 +62,7 @@ export async function natsHarness (t: Teardown): Promise<EngineHarness & { port:
   }
 }
 
-/** A harness for servers of Redis. `ask` sends a command to all of them. */
+/** A conformance harness for Redis. `ask` sends a command to every server. */
 export function redisHarness (
   brokers: { restart(): Promise<void>, freeze(): void, thaw(): void },
   createEngine: () => Engine, ask: (...command: string[]) => Promise<unknown>, ...always: string[]
@@ -91,7 +91,7 @@ export function runConformance (
   }
 }
 
-/** Waits until an engine is down, and lets it come back. */
+/** Waits until an engine is down, then asserts that it recovers. */
 export async function assertComesBack (
   t: Test, node: EngineNode, mend: () => unknown
 ): Promise<void> {
@@ -105,7 +105,7 @@ export async function assertComesBack (
   t.strictSame(node.turns, ['up', 'down', 'up'])
 }
 
-/** Cuts a publisher from its broker before it hears that a publication has arrived. */
+/** Asserts that a publication is not resent if the connection drops before its acknowledgement. */
 export async function assertSentOnce (
   t: Test, subscriber: EngineNode, publisher: EngineNode, proxy: Proxy
 ): Promise<void> {

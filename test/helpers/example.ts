@@ -8,7 +8,7 @@ const ROOT = join(__dirname, '..', '..')
 
 export type ExampleServer = Awaited<ReturnType<typeof startExample>>
 
-/** Starts the example server of `npm start` with these variables. Rejects when it exits at once. */
+/** Starts the server of `npm start` with these environment variables. Rejects if it exits early. */
 export const startExample = (t: Teardown, port = 0, variables: NodeJS.ProcessEnv = {}) =>
   startProgram(t, ['node', join(ROOT, 'example/dist/server.js')], ROOT, {
     PORT: String(port), ...variables
@@ -19,7 +19,7 @@ export async function startProgram (
   t: Teardown, [program = '', ...args]: readonly string[], cwd: string, variables = {}
 ) {
   const child = spawn(program, args, {
-    // Without tap's variables, which would measure the child's coverage and slow it down.
+    // Omit tap's environment variables, which would instrument the child and slow it down.
     cwd, env: { PATH: process.env['PATH'], ...variables }, stdio: ['ignore', 'pipe', 'inherit']
   })
   const exited = once(child, 'exit') as Promise<[number | null]>

@@ -12,9 +12,9 @@ const TOPICS = Array.from({ length: 12 }, (_, n) => `topic ${n}`)
 const PERIOD_MS = 20
 const options = { skip: skipWithout('redis-server'), timeout: 280_000 }
 
-/** Tests fail-over in a cluster. `names` selects the clients. */
+/** Tests failover in a Redis Cluster. `names` selects the client libraries. */
 export function testClusterFailOver (t: Test, names: RegExp): void {
-  void t.test('publications survive a fail-over of Redis Cluster', options, async (t) => {
+  void t.test('publications survive a Redis Cluster failover', options, async (t) => {
     const cluster = await startRedisCluster(t)
     for (const [name, create] of Object.entries(CLUSTER_CLIENTS)) {
       if (!names.test(name)) continue
@@ -34,7 +34,7 @@ export function testClusterFailOver (t: Test, names: RegExp): void {
 }
 
 export function testSentinelFailOver (t: Test, names: RegExp): void {
-  void t.test('publications survive a fail-over by sentinels', options, async (t) => {
+  void t.test('publications survive a Redis Sentinel failover', options, async (t) => {
     for (const [name, create] of Object.entries(SENTINEL_CLIENTS)) {
       if (!names.test(name)) continue
       await t.test(name, async (t) => {
@@ -47,7 +47,10 @@ export function testSentinelFailOver (t: Test, names: RegExp): void {
   })
 }
 
-/** Publishes while `happen` runs. What arrives is in order, and all after it arrive once. */
+/**
+ * Publishes during the fault `happen`. Publications must arrive in order, and those after the fault
+ * exactly once.
+ */
 async function publishThrough (
   t: Teardown,
   client: Parameters<typeof redisEngine>[0],
@@ -72,8 +75,8 @@ async function publishThrough (
     await later(PERIOD_MS)
   }
   await happened
-  // The broker may still be changing, and the engines may go down again. So repeat until a whole
-  // round has arrived.
+  // The failover may still be in progress, and the engines may go down again. Retry until a
+  // complete round has arrived.
   do {
     await subscribeAll(subscriber)
     await publisher.isUp()

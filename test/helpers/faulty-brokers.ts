@@ -14,13 +14,13 @@ import { untilAnswered } from './until.ts'
 export interface FaultyBroker {
   readonly name: string
   readonly ports: readonly number[]
-  /** More variables of the nodes. */
+  /** Additional environment variables for the nodes. */
   readonly env?: Readonly<Record<string, string>>
-  /** Kills the broker, or one of its masters, and starts it again. Resolves when all parts run. */
+  /** Kills and restarts the broker, or one of its masters. Resolves when all servers are up. */
   restart (): Promise<void>
-  /** Makes another server the master. For `ms` both are it. */
+  /** Promotes another server to master. For `ms`, both servers are masters (a split brain). */
   swapRoles? (ms: number): Promise<void>
-  /** Copies the data, and after `ms` starts the broker with that copy. */
+  /** Takes a backup, and after `ms` restarts the broker from it. */
   restore? (ms: number): Promise<void>
   moveSlots? (): Promise<void>
   pause (ms: number): Promise<void>
@@ -28,7 +28,7 @@ export interface FaultyBroker {
 
 type Start = (t: Teardown) => Promise<Omit<FaultyBroker, 'name'>>
 
-/** By the names that nodes get in BROKER. */
+/** The start function for each value of the nodes' BROKER environment variable. */
 const STARTS: Readonly<Record<string, Start>> = {
   async redis (t) {
     const pair = await startRedisPair(t)
@@ -98,7 +98,7 @@ async function startCluster (t: Teardown): ReturnType<Start> {
   }
 }
 
-/** No broker, but a folder with the socket of each node. A restart deletes the sockets. */
+/** The local engine's folder of sockets, in place of a broker. A restart deletes the sockets. */
 export async function startLocal (t: Teardown): Promise<FaultyBroker> {
   const folder = createFolder(t)
   return {
@@ -106,7 +106,7 @@ export async function startLocal (t: Teardown): Promise<FaultyBroker> {
     ports: [],
     env: { FOLDER: folder },
     async restart () {
-      // A name with a dot is that of a socket that does not listen yet.
+      // A leading dot marks a socket that is not listening yet.
       const names = readdirSync(folder).filter((name) => !name.startsWith('.'))
       for (const name of names) rmSync(join(folder, name), { force: true })
     },
@@ -114,7 +114,7 @@ export async function startLocal (t: Teardown): Promise<FaultyBroker> {
   }
 }
 
-/** A local engine with a log, as if its file were the broker. */
+/** The local engine with message history. Its SQLite file takes the role of the broker. */
 export async function startSqlite (t: Teardown): Promise<FaultyBroker> {
   const folder = createFolder(t)
   const [Database] = DATABASES.values() as Iterable<SqliteClass>
@@ -135,7 +135,7 @@ export async function startSqlite (t: Teardown): Promise<FaultyBroker> {
   }
 }
 
-/** The network between one node and the broker. */
+/** Creates the proxies between one node and the broker. */
 async function createPath (t: Teardown, { name, ports, env }: FaultyBroker) {
   const proxies = await Promise.all(ports.map((port) => startProxy(t, port)))
   const each = (isClosed: boolean, act: (proxy: Proxy) => void) => () => {
@@ -155,12 +155,12 @@ async function createPath (t: Teardown, { name, ports, env }: FaultyBroker) {
     },
     /** Drops all bytes without closing a connection. */
     blackHole: each(true, (proxy) => proxy.blackHole()),
-    /** Lets new connections pass, and cuts the old ones. */
+    /** Ends the partition: accepts new connections and drops the old ones. */
     heal: each(false, (proxy) => proxy.cut())
   }
 }
 
-/** Processes of a fixture that share a broker, each with its own network to it. */
+/** Fixture processes that share a broker, each through its own proxies. */
 export class FaultyNodes {
   readonly nodes: ServerProcess[] = []
   readonly paths: Array<Awaited<ReturnType<typeof createPath>>> = []

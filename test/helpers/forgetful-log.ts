@@ -1,14 +1,14 @@
 import type { Engine, EngineLog, LogEntry } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 
-/** An engine in memory, whose log fails and forgets as it is told. */
+/** An in-memory engine log that fails reads and loses messages on demand. */
 export class ForgetfulLog implements EngineLog {
   readonly network = new MemoryNetwork()
   readonly engine: Engine = { ...this.network.createEngine(), log: this }
   entries: LogEntry[] = []
-  /** The number of the next calls of `read` that fail. */
+  /** How many of the next `read` calls fail. */
   failures = 0
-  /** What is appended is not kept, or not published. */
+  /** Makes appends skip either storing the message or publishing it. */
   drops: 'message' | 'publication' | undefined
   readonly told: string[] = []
   #number = 1

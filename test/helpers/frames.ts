@@ -4,15 +4,15 @@ export interface FrameOptions {
   readonly masked?: boolean
   /** Default: the mask of the examples in RFC 6455 §5.7. */
   readonly mask?: Uint8Array
-  /** The bits of the length. Default, and minimum: the fewest possible. */
+  /** The size of the length field. The default and minimum is the smallest that fits. */
   readonly lengthBits?: 7 | 16 | 64
-  /** The length in the header, whatever follows. Default: that of the payload. */
+  /** The length to announce in the header, regardless of the payload. Default: the real length. */
   readonly length?: bigint
 }
 
 const MASK = Buffer.from([0x37, 0xfa, 0x21, 0x3d])
 
-/** Builds any client frame, also an invalid one. */
+/** Builds a client frame, valid or not. */
 export function frame (
   opcode: number,
   payload: string | Uint8Array = '',
@@ -55,7 +55,7 @@ export interface ServerFrame {
   readonly size: number
 }
 
-/** Reads the frame at a position. Returns the bytes that it needs when it is incomplete. */
+/** Parses the frame at an offset. If it is incomplete, returns the number of bytes needed. */
 export function readFrame (bytes: Buffer, at = 0): ServerFrame | number {
   if (bytes.length - at < 2) return 2
   const [first = 0, second = 0] = bytes.subarray(at, at + 2)

@@ -3,7 +3,7 @@ import { frame, type FrameOptions } from './frames.ts'
 import { pick, type Random } from './random.ts'
 import { handshake } from './raw.ts'
 
-/** Builds a random script: unusual frames, cut into chunks as TCP may cut them. */
+/** Builds a random script of unusual frames, split into arbitrary TCP chunks. */
 export function buildScript (random: Random, tls = false): Script {
   const small = random(3) === 0
   const rough = tls
@@ -17,7 +17,7 @@ export function buildScript (random: Random, tls = false): Script {
   const faultAt = random(3) === 0 ? -1 : random(24)
   const frames: Buffer[] = []
   const letters = [
-    ...(rough === 'handler' ? ROUGH_LETTERS : hasty ? HASTY_LETTERS : LETTERS),
+    ...(rough === 'handler' ? ROUGH_COMMANDS : hasty ? HASTY_COMMANDS : COMMANDS),
     ...(stuck ? ['B', 'B', 'B'] : [])
   ]
   for (let left = random(24), at = 0; left >= 0; left--, at++) {
@@ -54,9 +54,9 @@ function control (random: Random): Buffer {
   ])
 }
 
-/** Builds invalid frames, frames that end the connection, and random bytes. */
+/** Builds invalid frames, frames that close the connection, and random bytes. */
 function fault (random: Random, small: boolean): Buffer[] {
-  const payload = messageOf(random, 1, true, HASTY_LETTERS)
+  const payload = messageOf(random, 1, true, HASTY_COMMANDS)
   const opcode = 1 + random(2)
   const one = (opcode: number, data: Buffer, options?: FrameOptions): Buffer =>
     encode(random, opcode, data, options)
@@ -110,10 +110,10 @@ function closing (random: Random): Buffer {
 }
 
 const TEXTS = ['hello', 'grüß dich', '€uro', '😀', '\0', '\uFEFFx', '{"a":[1,2]}']
-// A FIN may overtake an answer that waits for a turn.
-const HASTY_LETTERS = ['', '', '', '', 'L', 'N', 'G', 'Z', 'W']
-const LETTERS = [...HASTY_LETTERS, 'I', 'A']
-const ROUGH_LETTERS = [...HASTY_LETTERS, 'D', 'E']
+// Excludes responses that wait for an event loop turn, because the FIN could overtake them.
+const HASTY_COMMANDS = ['', '', '', '', 'L', 'N', 'G', 'Z', 'W']
+const COMMANDS = [...HASTY_COMMANDS, 'I', 'A']
+const ROUGH_COMMANDS = [...HASTY_COMMANDS, 'D', 'E']
 
 function messageOf (
   random: Random,
@@ -130,21 +130,21 @@ function messageOf (
           random(30) === 0 ? 65_536 : 61, random(4000)
         ]
   )
-  const letter = pick(random, letters)
-  if (opcode === 2) return binaryOf(letter, noise(random, length))
-  let text = letter
+  const command = pick(random, letters)
+  if (opcode === 2) return binaryOf(command, noise(random, length))
+  let text = command
   while (Buffer.byteLength(text) < length) {
     text += random(3) === 0 ? pick(random, TEXTS) : 'plain text '.repeat(1 + length / 20)
   }
   const bytes = Buffer.from(text).subarray(0, length)
-  // Removes a character that was cut: invalid UTF-8 is only for faults.
+  // Removes a truncated character, because only faults may contain invalid UTF-8.
   return Buffer.from(bytes.toString().replaceAll('\uFFFD', '')).subarray(0, length)
 }
 
-/** Random bytes after a letter. Without a letter the first byte is not ASCII. */
-function binaryOf (letter: string, bytes: Buffer): Buffer {
+/** Prefixes random bytes with a command letter. Without one, the first byte is not ASCII. */
+function binaryOf (command: string, bytes: Buffer): Buffer {
   if (bytes.length > 0) {
-    bytes[0] = letter === '' ? (bytes[0] as number) | 0x80 : letter.charCodeAt(0)
+    bytes[0] = command === '' ? (bytes[0] as number) | 0x80 : command.charCodeAt(0)
   }
   return bytes
 }
@@ -167,7 +167,7 @@ export function encode (
   })
 }
 
-/** The most bytes that Node reads at once. */
+/** The size of Node's largest socket read. */
 const MAX_CHUNK = 65_536
 
 function chunksOf (random: Random, frames: readonly Buffer[]): Buffer[] {
@@ -188,7 +188,7 @@ function chunksOf (random: Random, frames: readonly Buffer[]): Buffer[] {
   )
 }
 
-/** Cuts within headers, directly before them and directly after them. */
+/** Picks split points inside frame headers, and directly before and after them. */
 function nearBoundaries (random: Random, frames: readonly Buffer[], bytes: Buffer): Buffer[] {
   const cuts = [0]
   let at = 0
@@ -207,7 +207,7 @@ export function mutateFrame (random: Random): Buffer {
   const kind = random(10)
   if (kind === 0) return noise(random, 1 + random(80))
   const whole = Buffer.concat(
-    kind < 6 ? fault(random, random(2) === 0) : good(random, random(2) === 0, HASTY_LETTERS)
+    kind < 6 ? fault(random, random(2) === 0) : good(random, random(2) === 0, HASTY_COMMANDS)
   )
   return kind < 4 ? whole : mutate(random, whole, random(2) === 0 ? 6 : whole.length)
 }
@@ -264,7 +264,7 @@ export function mutateHandshake (random: Random): Buffer {
   return random(12) === 0 ? bytes.subarray(0, random(bytes.length)) : bytes
 }
 
-/** Cuts bytes at random places, as TCP may. */
+/** Splits bytes at random offsets, as TCP may. */
 export function cut (random: Random, bytes: Buffer, pieces: number): Buffer[] {
   const cuts = Array.from({ length: pieces - 1 }, () => random(bytes.length + 1)).sort(
     (a, b) => a - b
@@ -273,7 +273,7 @@ export function cut (random: Random, bytes: Buffer, pieces: number): Buffer[] {
     .filter(({ length }) => length > 0)
 }
 
-/** Makes one to four faults in the first `within` bytes. */
+/** Applies one to four mutations to the first `within` bytes. */
 function mutate (random: Random, bytes: Buffer, within: number): Buffer {
   let result = Buffer.from(bytes)
   for (let faults = 1 + random(4); faults > 0 && result.length > 0; faults--) {

@@ -17,7 +17,7 @@ type StartEngine = () => Promise<unknown>
 
 /** Nodes in this process that form one network. */
 export class GossipNetwork {
-  /** For each node, how many barriers it has got from each node. */
+  /** For each node, how many barriers it has received from each other node. */
   readonly #passed: number[][] = []
   #barriers = 0
 
@@ -46,7 +46,9 @@ export class GossipNetwork {
     for (const node of this.nodes) node.pass(ms)
   }
 
-  /** Resolves when each node has all earlier publications of the others: brokers keep the order. */
+  /**
+   * Waits until each node has received all earlier publications. Relies on the broker's ordering.
+   */
   async settle (): Promise<void> {
     if (this.nodes.length === 1) return
     const all = ++this.#barriers

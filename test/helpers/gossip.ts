@@ -85,7 +85,7 @@ export function authentication (game: Game, payload: object = {}): object {
   return { event: 'authenticate', payload: { ...credentials, supports: ['channels'], ...payload } }
 }
 
-/** Returns a function that waits for what a page knows of a game. undefined: it is not online. */
+/** Returns a function that waits for a game's status on the page. Undefined means offline. */
 export async function watchGames (t: Teardown, { ws }: Pick<GossipServer, 'ws'>) {
   const client = await connect(t, ws('/ws/gossip'))
   const known = new Map<string, any>()
@@ -106,7 +106,7 @@ export function writeGames (t: Teardown, games: readonly Game[]): string {
   return join(folder, 'games.json')
 }
 
-/** Opens a socket and authenticates. Takes the messages up to the first heartbeat. */
+/** Connects, authenticates, and consumes the messages up to the first heartbeat. */
 export async function joinAs (
   t: Teardown,
   url: string,
@@ -121,10 +121,10 @@ export async function joinAs (
   return client
 }
 
-/** The answer to what is not JSON. */
+/** The response to a message that is not JSON. */
 export const UNKNOWN = '{"status":"unknown"}'
 
-/** Asserts that a client has no message: the next one must answer what it sends now. */
+/** Asserts that no message is pending: the next one must be the response to a probe sent now. */
 export async function expectNoMessage (client: Client): Promise<void> {
   client.send('{')
   const next = await client.next()

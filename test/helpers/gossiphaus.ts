@@ -18,7 +18,7 @@ export class Gossiphaus {
     })
   }
 
-  /** Takes the next message of an event, with any ref. */
+  /** Resolves with the next message of this event, whatever its ref. */
   async hears (event: string): Promise<any> {
     const find = (): number => this.#events.findIndex((one) => one.event.split(':')[0] === event)
     await until(() => find() !== -1, event)

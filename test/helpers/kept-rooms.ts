@@ -19,7 +19,9 @@ export const room = (id: string) => topic<{ Message: Said }>(`room ${id}`, {
 })
 export const send = typed<Said | Joined | { event: 'pong' }>()
 
-/** A client of `/rooms/:room` follows that room, and says numbers to it. */
+/**
+ * Starts a server where a client of `/rooms/:room` follows that room and broadcasts numbers to it.
+ */
 export async function startRooms (
   t: Teardown, websock: WebsockOptions = {}, routes: (app: App) => void = () => {}
 ) {
@@ -60,7 +62,7 @@ export async function startRedisRooms (
   return node
 }
 
-/** Two nodes of one Redis, which the first one reaches through a proxy. */
+/** Starts two nodes that share a Redis server. The first connects through a proxy. */
 export async function startPair (t: Teardown, routes?: (app: App) => void) {
   const redis = await startRedis(t)
   const proxy = await startProxy(t, redis.port)

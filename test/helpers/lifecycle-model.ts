@@ -1,6 +1,6 @@
 /**
- * The behaviour of a callback. An async one ends at `release`. `infos`: how many it posts to its
- * own connection as it ends. `outcome`: see `resultOf` in lifecycle.ts.
+ * The behaviour of a callback. An async one finishes at `release`. `infos` is how many infos it
+ * posts to its own connection as it finishes. For `outcome`, see `resultOf` in lifecycle.ts.
  */
 export interface Script { async: boolean, infos: number, outcome: string }
 
@@ -17,20 +17,20 @@ interface MailboxItem { kind: string, id: string, script: Script }
 
 export const INFO: Script = { async: false, infos: 0, outcome: 'push' }
 
-/** The suffixes that the messages of each outcome add to the id of the letter. */
+/** The suffixes that each outcome's messages add to the id of the mailbox item. */
 const MESSAGES: Readonly<Record<string, string>> = { push: 'a', list: 'ab', stop: 'z', error: 'z' }
 const FAILURES = ['throw', 'no result', 'bad code']
 
 /**
- * A model of one connection, from the contract: the calls of callbacks with their states, and the
- * frames on the wire.
+ * A model of one connection's documented behaviour. It predicts the callback calls with their
+ * states, and the frames on the wire.
  */
 export class LifeModel {
   readonly log: string[] = []
   readonly wire: string[] = []
   running: MailboxItem | undefined
   ended = false
-  /** The server ends the connection when the running callback has finished. */
+  /** True if the server closes the connection once the running callback has finished. */
   #drains = false
   #waiting: MailboxItem[] = []
   #staged: MailboxItem[] = []
@@ -57,7 +57,7 @@ export class LifeModel {
   }
 
   /**
-   * The server ends the connection. The first reason wins, waiting letters are dropped, and a
+   * The server closes the connection. The first reason wins, queued items are dropped, and a
    * running callback may finish before `terminate`.
    */
   end (reason: string, frame: string): void {
@@ -68,7 +68,9 @@ export class LifeModel {
     if (first && this.running === undefined) this.#terminate()
   }
 
-  /** The server closes: as `end`, but after the running callback, and not when the peer has. */
+  /**
+   * A graceful shutdown: like `end`, but after the running callback, unless the peer has closed.
+   */
   drain (): void {
     if (this.ended) return
     this.#drains = this.running !== undefined
@@ -77,7 +79,7 @@ export class LifeModel {
     this.#staged = []
   }
 
-  /** The peer ends the connection. Waiting frames are handled first, and answered after a FIN. */
+  /** The peer closes. Queued frames are still handled, and after a bare FIN also answered. */
   peerEnd (reason: string, { frame, open = false }: { frame?: string, open?: boolean } = {}): void {
     if (this.ended) return
     this.#begin(reason, ({ kind }) => kind !== 'info')
@@ -93,7 +95,7 @@ export class LifeModel {
     this.#staged = []
   }
 
-  /** Ends the running callback, and runs the next ones up to an async one. */
+  /** Finishes the running callback, and runs the following ones up to the next async one. */
   release (): void {
     for (let letter = this.running; ; letter = undefined) {
       if (letter === undefined) {

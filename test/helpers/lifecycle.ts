@@ -4,11 +4,11 @@ import { closeFrame, connectRaw, frame, handshake, text, wire, type RawClient } 
 import { startRoute, type Handler, type Teardown, type TestServer } from './server.ts'
 import { until } from './until.ts'
 
-/** `eager`: the first packet is sent together with the handshake. */
+/** With `eager`, the first packet is sent together with the handshake. */
 interface Plan { init: Script, terminate: string, ops: readonly Op[], eager: boolean }
 
-/** The record of one connection's handler, and its scripts. */
-class Diary {
+/** The scripts of one connection's handler, and a record of its calls. */
+class Trace {
   readonly scripts = new Map<string, Script>()
   readonly log: string[] = []
   ws: any
@@ -32,9 +32,9 @@ class Diary {
   }
 }
 
-/** The server of the connections. After a drain a new one is started. */
+/** Owns the server under test, and starts a new one after a drain. */
 export class World {
-  readonly diaries: Diary[] = []
+  readonly traces: Trace[] = []
   server: Promise<TestServer> | undefined
 
   constructor (readonly t: Teardown) {}
@@ -46,14 +46,14 @@ export class World {
   }
 
   #declare (): Handler {
-    const byId = new Map<string, Diary>()
-    const of = ({ id }: { id: string }): Diary => byId.get(id) as Diary
+    const byId = new Map<string, Trace>()
+    const of = ({ id }: { id: string }): Trace => byId.get(id) as Trace
     return {
       init: ({ query }, ws) => {
-        const diary = this.diaries[Number((query as { n: string }).n)] as Diary
-        byId.set(ws.id, diary)
-        diary.ws = ws
-        return diary.call('init', '0', undefined, ws)
+        const trace = this.traces[Number((query as { n: string }).n)] as Trace
+        byId.set(ws.id, trace)
+        trace.ws = ws
+        return trace.call('init', '0', undefined, ws)
       },
       handleIn: ({ data }, state, ws) => of(ws).call('frame', String(data), state, ws),
       handleControl: ({ data }, state, ws) => of(ws).call('ping', String(data), state, ws),
@@ -88,20 +88,20 @@ function resultOf (outcome: string, id: string, ws: any): unknown {
 
 /** Runs a plan on a real connection and in the model. Returns both records. */
 export async function runPlan (world: World, plan: Plan) {
-  const diary = new Diary(plan)
+  const trace = new Trace(plan)
   const server = await world.open()
-  const life = new Life(server, diary, await connectRaw(world.t, server.port))
-  const done = await life.begin(`/?n=${world.diaries.push(diary) - 1}`)
+  const life = new Life(server, trace, await connectRaw(world.t, server.port))
+  const done = await life.begin(`/?n=${world.traces.push(trace) - 1}`)
   for (const op of plan.ops.slice(done)) {
     await life.act(op)
     await life.settle()
   }
   await life.finish()
   if (life.drained !== undefined) world.server = undefined
-  // The pongs answer the barriers.
+  // Pongs are only the responses to the test's synchronization pings.
   const frames = wire(life.client).filter((frame) => !frame.startsWith('pong'))
   const { log, wire: expected } = life.model
-  return { real: { log: diary.log, wire: frames }, model: { log, wire: expected } }
+  return { real: { log: trace.log, wire: frames }, model: { log, wire: expected } }
 }
 
 const BY_THE_CLIENT = ['packet', 'unmasked', 'bad text', 'close', 'fin', 'reset']
@@ -112,12 +112,12 @@ class Life {
   #ids = 0
   #open = true
 
-  constructor (readonly server: TestServer, readonly diary: Diary, readonly client: RawClient) {}
+  constructor (readonly server: TestServer, readonly trace: Trace, readonly client: RawClient) {}
 
   /** Returns how many operations have been done. */
   async begin (path: string): Promise<number> {
-    const { init, ops: [first], eager } = this.diary.plan
-    this.diary.scripts.set('0', init)
+    const { init, ops: [first], eager } = this.trace.plan
+    this.trace.scripts.set('0', init)
     this.model.post({ kind: 'init', id: '0', script: init })
     const packet = eager && first?.type === 'packet' ? first : undefined
     const frames = packet === undefined ? [] : [this.#packet(packet)]
@@ -129,15 +129,15 @@ class Life {
   }
 
   /**
-   * Waits until the last operation has had its effect. A pong proves that the server has read
-   * everything before it. `signal` shows an end.
+   * Waits until the last operation has taken effect. A pong proves that the server has read
+   * everything before it, and `signal` shows whether the connection is closing.
    */
   async settle (): Promise<void> {
     this.model.turn()
     const has = (code: number, text = ''): Promise<unknown> => this.client.until((client) =>
       client.frames().some(({ opcode, payload }) => opcode === code && payload.includes(text)))
     if (this.model.ended) {
-      await until(() => this.diary.ws?.signal.aborted, 'the signal is aborted')
+      await until(() => this.trace.ws?.signal.aborted, 'the signal is aborted')
       if (this.#open) await has(8)
     } else {
       const barrier = `barrier ${this.#ids++}.`
@@ -150,9 +150,9 @@ class Life {
   }
 
   async act (op: Op): Promise<void> {
-    const { model, diary, client } = this
+    const { model, trace, client } = this
     if (!this.#open && BY_THE_CLIENT.includes(op.type)) return
-    // A client that got a close frame answers and ends its socket. After a protocol error the
+    // A client that receives a close frame responds and ends its socket. After a protocol error the
     // server reads no close frame.
     const hangUp = model.ended ? () => { client.socket.end() } : () => {}
     switch (op.type) {
@@ -162,9 +162,9 @@ class Life {
       case 'info': case 'timer': return this.#post(op)
       case 'release':
         if (model.running === undefined) return
-        diary.release()
+        trace.release()
         return model.release()
-      case 'ticks': return diary.ws?.postInterval('tick', 1)
+      case 'ticks': return trace.ws?.postInterval('tick', 1)
       case 'drain':
         this.drained ??= this.server.app.websock.drain()
         return model.drain()
@@ -205,7 +205,7 @@ class Life {
   #packet ({ letters = [], close }: Op): Buffer {
     const frames = letters.map(({ kind, ...script }) => {
       const id = String(++this.#ids)
-      this.diary.scripts.set(id, script)
+      this.trace.scripts.set(id, script)
       this.model.post({ kind: kind === 'ping' ? 'ping' : 'frame', id, script })
       if (kind !== 'fragments') return kind === 'ping' ? frame(9, id) : text(id)
       const begun = frame(1, id.slice(0, 1), { fin: false })
@@ -217,14 +217,14 @@ class Life {
 
   async #post ({ type, script = INFO }: Op): Promise<void> {
     const id = String(++this.#ids)
-    this.diary.scripts.set(id, script)
+    this.trace.scripts.set(id, script)
     const taken = this.model.offer({ kind: 'info', id, script })
     if (type === 'timer') {
-      this.diary.ws?.postAfter(id, 1)
+      this.trace.ws?.postAfter(id, 1)
       // Timers with the same delay fire in the order in which they were set.
       return later(1)
     }
-    const posted = this.server.app.websock.ref(this.diary.ws?.ref.address ?? '').post(id)
+    const posted = this.server.app.websock.ref(this.trace.ws?.ref.address ?? '').post(id)
     if (posted !== taken) throw new Error(`info ${id}: ${posted}, and in the model ${taken}`)
   }
 

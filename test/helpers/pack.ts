@@ -20,7 +20,7 @@ export async function pack (dir: string) {
   return { tarball: join(dir, filename), size, unpackedSize }
 }
 
-/** Whether a path in dist was built from the current src, and is not left from another build. */
+/** Whether a path in dist was built from the current src, rather than left by an earlier build. */
 function hasSource (path: string): boolean {
   // dist/entry.js is generated from src/index.ts.
   const name = relative(join(ROOT, 'dist'), path).replace(/^entry\./, 'index.')

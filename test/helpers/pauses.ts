@@ -3,9 +3,9 @@ import type { Teardown } from './server.ts'
 const TICK_MS = 50
 
 /**
- * Measures for how long this process does not run, because the machine is busy. Returns a function
- * that returns the sum so far, in ms. An upper bound of a time that depends on timers of this
- * process has to be longer by this.
+ * Measures how long this process is stalled because the machine is busy. Returns a function that
+ * returns the total so far, in milliseconds. Add it to any time limit that depends on this
+ * process's timers.
  */
 export function measurePauses (t: Teardown): () => number {
   let pausedMs = 0

@@ -66,7 +66,7 @@ export class PostgresServer {
   async restartEmpty (): Promise<void> {
     await this.crash()
     for (const name of readdirSync(this.folder)) {
-      // By this file, the next server finds and releases the shared memory of the last one.
+      // The next server uses this file to find and release the previous one's shared memory.
       if (name !== 'postmaster.pid') await rm(join(this.folder, name), { recursive: true })
     }
     await copyEmptyCluster(this.folder)
@@ -140,7 +140,7 @@ export function userOfPostgres (): Pick<SpawnOptions, 'uid' | 'gid'> {
   return { uid: id('-u'), gid: id('-g') }
 }
 
-/** Makes a file or folder belong to the user that runs the server. */
+/** Transfers ownership of a file or folder to the user that runs the server. */
 export async function giveToServer (path: string): Promise<void> {
   const { uid, gid } = userOfPostgres()
   if (uid !== undefined && gid !== undefined) await chown(path, uid, gid)
@@ -187,7 +187,7 @@ async function runAsServer (path: string, args: readonly string[]): Promise<void
   await promisify(execFile)(path, args, { ...userOfPostgres(), cwd: tmpdir() })
 }
 
-/** Debian has the programs of PostgreSQL beside the server, but not all of them on the PATH. */
+/** Debian installs all PostgreSQL programs next to the server, but only some on the PATH. */
 function pathOf (program: string): string {
   const server = findProgram('postgres')
   if (server === undefined) throw new Error('postgres is not on the PATH')

@@ -20,7 +20,7 @@ export interface Series {
   readonly value: number
 }
 
-/** Scrapes a server. The result repeats a query until `isWanted` accepts the answer. */
+/** Starts Prometheus to scrape a server. Returns a function that polls a query until `isWanted`. */
 export async function startPrometheus (t: Teardown, targetPort: number) {
   const { port } = await startBroker(t, PROMETHEUS, async (folder) => {
     await writeFile(join(folder, 'prometheus.yml'), [

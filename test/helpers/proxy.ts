@@ -2,16 +2,16 @@ import { once } from 'node:events'
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 import type { Teardown } from './server.ts'
 
-/** A TCP proxy on 127.0.0.1, which tests make drop bytes and connections. */
+/** A TCP proxy on 127.0.0.1 that drops bytes and connections on demand. */
 export class Proxy {
-  /** True: drops the bytes from the server to the clients. */
+  /** While true, bytes from the server to the clients are dropped. */
   isMute = false
-  /** How long bytes need from one end to the other. */
+  /** The one-way latency. */
   delayMs = 0
-  /** The speed to the server. 0: no limit. */
+  /** The bandwidth towards the server. 0 means unlimited. */
   bytesPerMs = 0
 
-  /** `targetPort`: the server's port. A change concerns new connections only. */
+  /** `targetPort` is the server's port. Changing it affects only new connections. */
   constructor (
     readonly port: number, public targetPort: number, private readonly links: ReadonlySet<Link>
   ) {}
@@ -20,17 +20,20 @@ export class Proxy {
     return this.links.size
   }
 
-  /** Drops all bytes of the connections selected by the proxy's port at the server, until `cut`. */
+  /**
+   * Drops all bytes of the selected connections until `cut`. `isSelected` receives the source port
+   * that the server sees.
+   */
   blackHole (isSelected: (port: number) => boolean = () => true): void {
     for (const link of this.links) {
       if (isSelected(link.target?.localPort ?? 0)) link.isBlackHole = true
     }
   }
 
-  /** True: new connections are accepted, but not connected to the server. */
+  /** While true, new connections are accepted but not forwarded to the server. */
   isClosed = false
 
-  /** Resets all connections, and accepts new ones without connecting them, until `reconnect`. */
+  /** Resets all connections. Until `reconnect`, new ones are accepted but not forwarded. */
   disconnect (): void {
     this.isClosed = true
     this.cut()
@@ -45,7 +48,7 @@ export class Proxy {
     for (const { client } of this.links) client.pause()
   }
 
-  /** Carries nothing until the returned function is called, as if the server stood still. */
+  /** Forwards nothing until the returned function is called, as if the server were unresponsive. */
   pause (): () => void {
     const sockets = [...this.links].flatMap(({ client, target }) => [client, target])
     for (const socket of sockets) socket?.pause()
@@ -70,7 +73,8 @@ class Link {
 
   destroy (): void {
     for (const socket of [this.client, this.target]) {
-      // Node never closes a socket that is reset while its FIN waits: this process would not end.
+      // Node never closes a socket that is reset while its FIN is pending, so the process would
+      // hang.
       if (socket?.writableEnded === true) socket.destroy()
       else socket?.resetAndDestroy()
     }

@@ -5,7 +5,7 @@ export const FUZZ_SEED = Number(process.env.FUZZ_SEED ?? 20_260_101)
 
 export type Random = (below: number) => number
 
-/** The generator mulberry32. Returns integers from 0 up to, but not including, `below`. */
+/** The mulberry32 generator. Returns integers from 0 up to, but not including, `below`. */
 export function randomFrom (seed: number): Random {
   return (below) => {
     seed = (seed + 0x6d2b79f5) | 0
@@ -19,7 +19,7 @@ export function pick<T> (random: Random, from: readonly T[]): T {
   return from[random(from.length)] as T
 }
 
-/** Calls `run` with each item in a random order, then with random ones until `seconds` are over. */
+/** Calls `run` with each item in random order, then with random items for `seconds`. */
 export async function tryAll<T> (
   random: Random, items: readonly T[], seconds: number, run: (item: T) => Promise<unknown>
 ): Promise<void> {
@@ -30,7 +30,7 @@ export async function tryAll<T> (
   }
 }
 
-/** The settings of fast-check. A failure prints its seed and path: `FUZZ_SEED=… FUZZ_PATH=…` */
+/** The fast-check settings. A failure prints its seed and path: `FUZZ_SEED=… FUZZ_PATH=…` */
 export function runs (count: number): { seed: number, path?: string, numRuns: number } {
   const { FUZZ_PATH: path, FUZZ_RUNS: given } = process.env
   return { seed: FUZZ_SEED, ...path === undefined ? {} : { path }, numRuns: Number(given ?? count) }

@@ -8,7 +8,9 @@ export { binary, closeFrame, frame, text } from './frames.ts'
 
 export type Headers = Readonly<Record<string, string | readonly string[] | undefined>>
 
-/** Builds the head of a valid upgrade request. undefined leaves a header out, a list repeats it. */
+/**
+ * Builds the head of a valid upgrade request. Undefined omits a header, and an array repeats it.
+ */
 export function handshake (
   path: string, headers: Headers = {}, line = `GET ${path} HTTP/1.1`
 ): string {
@@ -30,11 +32,11 @@ export class RawClient {
   readonly ended: Promise<void>
   /** The number of received bytes. Cheaper than `bytes.length`. */
   size = 0
-  /** The HTTP answers up to the 101, when it has arrived. */
+  /** The HTTP responses up to and including the 101, once it has arrived. */
   head = ''
   #chunks: Buffer[] = []
   readonly #frames: ServerFrame[] = []
-  /** The end of the received bytes, which is no frame yet, and the length that it needs. */
+  /** The trailing bytes of an incomplete frame, and the length that the frame needs. */
   #rest: Buffer[] = []
   #restBytes = 0
   #needed = 1
@@ -73,7 +75,9 @@ export class RawClient {
     return Number(/^HTTP\/1\.1 (\d+)/.exec(this.bytes.toString('latin1', 0, 16))?.[1])
   }
 
-  /** Checks `condition` after each read. Rejects when TCP ends before, or after `timeoutMs`. */
+  /**
+   * Checks `condition` after each read. Rejects if the socket closes first, or after `timeoutMs`.
+   */
   async until (condition: (client: RawClient) => boolean, timeoutMs = 20_000): Promise<this> {
     const signal = AbortSignal.timeout(timeoutMs)
     while (!condition(this)) {
@@ -160,10 +164,10 @@ export async function connectRawTls (t: Teardown, port: number): Promise<RawClie
   return new RawClient(socket)
 }
 
-/** A parsed HTTP answer: header names in lower case, one value for each header line. */
+/** A parsed HTTP response, with lower-case header names and one value per header line. */
 export interface Answer { status: number, headers: Record<string, string[]>, body: string }
 
-/** Parses HTTP answers. A body ends after Content-Length bytes, or at the end of the text. */
+/** Parses HTTP responses. A body ends after Content-Length bytes, or at the end of the input. */
 export function parseAnswers (text: string): Answer[] {
   const answers: Answer[] = []
   for (let at = 0; at < text.length;) {
@@ -186,7 +190,7 @@ export function parseAnswers (text: string): Answer[] {
   return answers
 }
 
-/** Sends the bytes, waits for the end of TCP, and returns the one answer. */
+/** Sends the bytes, waits for the socket to close, and returns the single response. */
 export async function exchange (
   t: Teardown,
   port: number,

@@ -5,7 +5,7 @@ import type { Teardown } from './server.ts'
 
 interface Server { readonly broker: Broker, readonly admin: RedisAdmin }
 
-/** A Redis master and its replica behind one address, which leads to the master. */
+/** A Redis master and its replica behind one address, which routes to the master. */
 export class RedisPair {
   constructor (
     readonly t: Teardown, readonly proxy: Proxy, private first: Server, private other: Server
@@ -19,14 +19,14 @@ export class RedisPair {
     for (const { admin } of [this.first, this.other]) await admin.ask(...command)
   }
 
-  /** Makes the replica a master, too. New connections lead to it. */
+  /** Promotes the replica, so that there are two masters. New connections go to the new one. */
   async promoteOther (): Promise<void> {
     await this.other.admin.ask('REPLICAOF', 'NO', 'ONE')
     ;[this.first, this.other] = [this.other, this.first]
     this.proxy.targetPort = this.first.broker.port
   }
 
-  /** Makes the former master the replica. Resolves when it follows the new one. */
+  /** Demotes the former master. Resolves when it replicates the new one. */
   async demoteFormer (): Promise<void> {
     const { admin } = this.other
     await admin.ask('REPLICAOF', '127.0.0.1', `${this.first.broker.port}`)
@@ -34,7 +34,7 @@ export class RedisPair {
     await admin.until(ask, (info) => info.includes('master_link_status:up'), 30_000)
   }
 
-  /** Runs a script without an end for a second. Meanwhile Redis answers BUSY to all commands. */
+  /** Runs an endless script for one second, during which Redis replies BUSY to all commands. */
   async refuseForAMoment (): Promise<void> {
     const { broker, admin } = this.first
     await admin.ask('CONFIG', 'SET', 'busy-reply-threshold', '50')

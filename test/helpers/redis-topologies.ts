@@ -15,7 +15,7 @@ const roots = (ports: readonly number[]) =>
 const lazyConnect = true
 const ignore = (): void => {}
 
-/** By name of the client, creates one that is not connected and ignores its errors. */
+/** Factories by library name. Each creates an unconnected client that ignores its errors. */
 export const CLUSTER_CLIENTS: Readonly<Record<string, Create>> = {
   'redis 6 cluster': (ports) => createCluster(roots(ports)).on('error', ignore),
   'redis 5 cluster': (ports) => createCluster5(roots(ports)).on('error', ignore),

@@ -90,7 +90,7 @@ class Reference implements Answering {
     this.websocket.close(code)
   }
 
-  /** Adds work, and does what waits, up to work that is async. */
+  /** Queues work, then runs queued work until an item is async. */
   #do (added?: Work): void {
     if (added !== undefined && this.#end === undefined) this.#waiting.push(added)
     while (!this.#busy && this.#waiting.length > 0) {

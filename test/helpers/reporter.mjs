@@ -1,15 +1,15 @@
 import { Transform } from 'node:stream'
 
 /**
- * Prints a line for each test file, each failed assertion with its details, and tap's counts. tap's
- * own reporters draw all of their output again for each assertion, which takes a tenth of the time
- * of `npm test`.
+ * Prints a line per test file, each failed assertion with its details, and tap's counts. tap's own
+ * reporters redraw their whole output for each assertion, which costs a tenth of the time of `npm
+ * test`.
  */
 export default class Reporter extends Transform {
   #rest = ''
   /** The names of the tests that the current line is in, outermost first. */
   #names = []
-  /** The indentation of the details that are printed now. -1: none. */
+  /** The indentation of the details block that is being printed, or -1 outside of one. */
   #details = -1
 
   _transform (chunk, _encoding, done) {
@@ -29,10 +29,10 @@ export default class Reporter extends Transform {
       this.#names.splice(depth, Infinity, text.slice('# Subtest: '.length))
     } else if (depth === 0) {
       this.push(`${line}\n`)
-      // How the process of the file ended.
+      // The exit status of the file's process.
       if (text.startsWith('not ok ')) this.#details = 0
     } else if (text.startsWith('not ok ') && !/ # (TODO|SKIP|time=)/i.test(text)) {
-      // Not for a test with a time: it repeats what its assertions say.
+      // Skip the summary line of a subtest (it has a time), which only repeats its assertions.
       this.push(`\n${this.#names.slice(0, depth).join(' > ')}\n${text}\n`)
       this.#details = depth * 4
     }

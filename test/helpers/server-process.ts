@@ -6,11 +6,11 @@ import type { Teardown } from './server.ts'
 interface ProcessMessage { type: string, value: unknown }
 
 const running = new Set<ChildProcess>()
-// A test with an uncaught exception ends without its teardown, and a paused child does not notice
-// that.
+// A test with an uncaught exception exits without its teardown, and a suspended child would outlive
+// it.
 process.once('exit', () => { for (const child of running) child.kill('SIGKILL') })
 
-/** Kills a process at the latest when this one ends. */
+/** Ensures that a child process is killed when this process exits. */
 export function killAtExit (child: ChildProcess): void {
   running.add(child)
   child.once('exit', () => running.delete(child))
@@ -23,8 +23,8 @@ export function forkFixture (
   args: readonly string[] = [],
   { execArgv = [], env = {} }: { execArgv?: string[], env?: Readonly<Record<string, string>> } = {}
 ): ChildProcess {
-  // Without the flags and variables of this process: it needs no TypeScript loader, which would add
-  // to its heap.
+  // Omit this process's flags and environment. The child needs no TypeScript loader, which would
+  // inflate its heap.
   const child = fork(resolve(__dirname, '../fixtures', fixture), args, {
     execArgv, env: { PATH: process.env['PATH'], ...env }
   })
@@ -33,7 +33,10 @@ export function forkFixture (
   return child
 }
 
-/** A program that sends `{ type: 'ready', value: port }`, and answers questions that way. */
+/**
+ * A child process that sends `{ type: 'ready', value: port }`, and replies to requests in the same
+ * format.
+ */
 export class ServerProcess {
   /** Resolves with the exit code, or null when the process was killed. */
   readonly exited: Promise<number | null>
@@ -43,7 +46,7 @@ export class ServerProcess {
     this.exited = new Promise((resolve) => child.once('exit', resolve))
   }
 
-  /** The next message of this type. Rejects when the process exits, and after `timeoutMs`. */
+  /** Resolves with the next message of this type. Rejects on exit, or after `timeoutMs`. */
   async next<T> (type: string, timeoutMs = 20_000): Promise<T> {
     const over = new AbortController()
     const signal = AbortSignal.any([over.signal, AbortSignal.timeout(timeoutMs)])
@@ -71,7 +74,7 @@ export async function startServerProcess (
   env: Readonly<Record<string, string>> = {}
 ): Promise<ServerProcess> {
   const server = new ServerProcess(forkFixture(t, fixture, [], { execArgv, env }))
-  // Several start at once, perhaps on a busy machine.
+  // A long timeout, because several servers may start concurrently on a busy machine.
   server.port = await server.next<number>('ready', 60_000)
   return server
 }

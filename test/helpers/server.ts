@@ -41,7 +41,7 @@ export interface TestServer {
   port: number
   url: (path: string) => string
   http: (path: string) => string
-  /** The logged lines, at `level` and above. Default: warn. */
+  /** The log entries at `level` and above. The default level is warn. */
   logs: LogLine[]
 }
 
@@ -98,7 +98,7 @@ export function addUntyped (app: App, routes: Readonly<Record<string, UntypedRou
   for (const [path, route] of Object.entries(routes)) app.get(path, route as never)
 }
 
-/** Starts a server whose only route is `/`, and is one of these. */
+/** Starts a server whose only route is an untyped one at `/`. */
 export function startUntyped (
   t: Teardown, route: UntypedRoute, options: ServerOptions = {}
 ): Promise<TestServer> {

@@ -3,10 +3,10 @@ import { Duplex } from 'node:stream'
 import type { App, Teardown } from './server.ts'
 
 const BYTES_PER_MS = 1000
-/** As much as the kernel keeps of a new connection. */
+/** The size of the kernel's buffer for a new connection. */
 const KERNEL_BYTES = 87_040
 
-/** The server's end of a link that passes 1 MB a second in each direction. */
+/** The server's end of a link with a bandwidth of 1 MB per second in each direction. */
 class SlowLink extends Duplex {
   readonly #far: Socket
   #debt = 0
@@ -31,7 +31,7 @@ class SlowLink extends Duplex {
     const now = performance.now()
     this.#debt = Math.max(0, this.#debt - (now - this.#at) * BYTES_PER_MS) + chunk.length
     this.#at = now
-    // A far end that does not read takes nothing.
+    // Waiting for the write passes backpressure on from a peer that does not read.
     this.#far.write(chunk, () => {
       setTimeout(done, Math.max(0, this.#debt - KERNEL_BYTES) / BYTES_PER_MS)
     })

@@ -3,16 +3,16 @@ import type { LocalEngineOptions } from '../../src/engines/local-engine.ts'
 export type SqliteClass = NonNullable<LocalEngineOptions['Database']>
 
 /**
- * The classes for localEngine that are here. Node has one from 22.13 on. The other one is no
- * dependency, because installing it may take minutes: `npm install --no-save better-sqlite3@12`, or
- * BETTER_SQLITE3 with its folder.
+ * The SQLite classes available for localEngine. Node has one since 22.13. better-sqlite3 is not a
+ * dependency, because installing it can take minutes: run `npm install --no-save
+ * better-sqlite3@12`, or set BETTER_SQLITE3 to its folder.
  */
 export const DATABASES = findDatabases()
 
 /** The value for `t.test(name, { skip: … })`. */
 export const skipWithoutSqlite = DATABASES.size > 0 || process.env['CI'] === 'true'
   ? false
-  : 'neither node:sqlite nor better-sqlite3 is here'
+  : 'neither node:sqlite nor better-sqlite3 is available'
 
 function findDatabases (): Map<string, SqliteClass> {
   const found = new Map<string, SqliteClass>()
@@ -24,7 +24,7 @@ function findDatabases (): Map<string, SqliteClass> {
     new BetterSqlite(':memory:').close()
     found.set('better-sqlite3', BetterSqlite)
   } catch {
-    // It is not installed, or for another version of Node.
+    // It is not installed, or was built for another version of Node.
   }
   return found
 }

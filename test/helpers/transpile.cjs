@@ -24,8 +24,8 @@ const OPTIONS = {
   sourcesContent: false
 }
 
-// tap makes each child process record the files it loads, for the coverage report. It is off, and
-// recording takes half a second for each child.
+// tap makes each child process record the files it loads, for its coverage report. That report is
+// disabled, and recording costs half a second per child.
 process.env.NODE_OPTIONS = (process.env.NODE_OPTIONS ?? '')
   .replace(/"?--import=\S+@tapjs\/processinfo\S+/, '')
 
@@ -34,7 +34,7 @@ process.env.NODE_OPTIONS = (process.env.NODE_OPTIONS ?? '')
 // are not used, and take half of the start time of a test process.
 Module.runMain = () => Module._load(process.argv[1], null, true)
 
-// TypeBox has 700 modules: loading them takes half a second, and one bundle a tenth of one.
+// TypeBox's 700 modules take half a second to load. As one bundle they take a tenth of a second.
 const TYPEBOX = '@fastify/type-provider-typebox'
 const load = Module._load
 Module._load = (request, ...rest) => load(request === TYPEBOX ? bundleTypeBox() : request, ...rest)

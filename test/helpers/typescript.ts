@@ -3,15 +3,15 @@ import ts from 'typescript'
 
 export interface TypeError {
   readonly start: number
-  /** From 1. */
+  /** The line number, starting at 1. */
   readonly line: number
   readonly column: number
-  /** The line of code. */
+  /** The source text of that line. */
   readonly code: string
   readonly text: string
 }
 
-/** Compiles files as a project that uses the package does. `texts`: files that are not written. */
+/** Compiles files like a project that uses the package. `texts` holds in-memory files. */
 export function compile (
   paths: readonly string[], more: ts.CompilerOptions, texts: ReadonlyMap<string, string> = new Map()
 ): { program: ts.Program, errorsOf: (path: string) => TypeError[] } {

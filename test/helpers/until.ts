@@ -1,7 +1,7 @@
 import { setImmediate as turn, setTimeout as later } from 'node:timers/promises'
 import type { Teardown } from './server.ts'
 
-/** Polls until the condition is true. Rejects after 20 s with the text of `what`. */
+/** Polls until the condition is true. Rejects after 20 s, with `what` in the message. */
 export async function until (
   condition: () => boolean | Promise<boolean>, what = String(condition)
 ): Promise<void> {
@@ -12,7 +12,7 @@ export async function until (
   }
 }
 
-/** Asks until `isWanted` accepts the answer. Rejects with the last answer after `timeoutMs`. */
+/** Polls until `isWanted` accepts the result. Rejects with the last result after `timeoutMs`. */
 export async function untilAnswered<T> (
   ask: () => Promise<T>, isWanted: (answer: T) => boolean, timeoutMs = 15_000
 ): Promise<T> {
@@ -25,7 +25,7 @@ export async function untilAnswered<T> (
   }
 }
 
-/** Waits until what has arrived has had its effect: for some turns of the event loop. */
+/** Waits a few event loop turns, so that data that has already arrived takes effect. */
 export async function turns (): Promise<void> {
   for (let i = 0; i < 20; i++) await turn()
 }
@@ -36,7 +36,7 @@ export function gate (): { opened: Promise<void>, open: () => void } {
   return { opened, open }
 }
 
-/** What the process emits from now on until the test ends, such as each `warning`. */
+/** Collects these process events, such as `warning`, until the test ends. */
 export function watchProcess (t: Teardown, ...events: string[]): Error[] {
   const seen: Error[] = []
   const see = (error: Error): void => { seen.push(error) }

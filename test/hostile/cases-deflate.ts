@@ -31,10 +31,10 @@ const opened = cases({
     ['a bomb: 32 KiB that become 32 MiB', BOMB, BOUND],
     ['a bomb in 41 fragments', fragmentsOf(zeros(32), 800), 'over all fragments'],
     ['8 fragments that become 1 MiB each', [...endless(true), untilClose], BOUND],
-    ['20 bombs at once', BOMB, 'bounded for each', { peers: 20, alone: true }],
-    ['a bomb, then a bomb behind it', packet(BOMB, BOMB), 'nothing is inflated after the failure'],
+    ['20 bombs concurrently', BOMB, 'limited per connection', { peers: 20, alone: true }],
+    ['a bomb, then a bomb after it', packet(BOMB, BOMB), 'nothing is inflated after the failure'],
     ['1 MiB and a byte after inflation', compressed(xs(MIB + 1)), BOUND],
-    ['1 MiB and a byte, not compressed', text(xs(MIB + 1)), 'maxMessageBytes is the bound'],
+    ['1 MiB and a byte, not compressed', text(xs(MIB + 1)), 'maxMessageBytes is the limit'],
     ['2 MiB, compressed', text('', { length: BigInt(2 * MIB), rsv: 4 }), 'from the header alone']
   ],
   '101, TCP stays open': [
@@ -50,7 +50,7 @@ const opened = cases({
     ['1 MiB after inflation', [compressed(xs(MIB)), untilEchoes(1)], 'maxMessageBytes is allowed']
   ],
   'close 1007, TCP ends': [
-    ['bytes that are no deflate', raw('ff ff ff ff'), 'RFC 1951 §3.2.3: block type 3'],
+    ['bytes that are not deflate data', raw('ff ff ff ff'), 'RFC 1951 §3.2.3: block type 3'],
     ['a reference before the beginning', raw('02 01 00 00'), 'RFC 1951 §3.2.3'],
     ['a stored block of another length', raw('00 05 00 00 00 68 65 6c 6c 6f'), 'RFC 1951 §3.2.4'],
     ['too many codes', raw('04 c0 ff ff ff ff ff ff ff ff'), 'RFC 1951 §3.2.7: Huffman table'],
@@ -65,21 +65,27 @@ const opened = cases({
     ['a compressed message of one empty block', raw('00'), 'RFC 7692 §7.2.3.6']
   ],
   'echo "1", echo "2", echo "3", TCP stays open': [
-    ['texts compressed and not', packet(compressed('1'), text('2'), compressed('3')), 'RFC 7692 §6']
+    [
+      'text messages compressed and not',
+      packet(compressed('1'), text('2'), compressed('3')), 'RFC 7692 §6'
+    ]
   ],
   'echo "hello hello hello", TCP stays open': [
-    ['a compressed text in fragments', fragmentsOf(deflated('hello hello hello'), 1), 'RFC 7692']
+    [
+      'a compressed text message in fragments',
+      fragmentsOf(deflated('hello hello hello'), 1), 'RFC 7692'
+    ]
   ],
   'close 1002, TCP ends': [
     ['RSV1 twice', packet(compressed('a', { fin: false }), frame(0, '', { rsv: 4 })), 'RFC 7692'],
     ['RSV1 on a ping', frame(PING, deflated('p'), { rsv: 4 }), ONLY_DATA],
     ['RSV1 on a close', frame(8, close(1000).subarray(6), { rsv: 4 }), ONLY_DATA],
-    ['RSV2 beside RSV1', compressed('hello', { rsv: 6 }), 'RFC 6455 §5.2']
+    ['RSV2 together with RSV1', compressed('hello', { rsv: 6 }), 'RFC 6455 §5.2']
   ],
   'close 1008, TCP ends': [[
-    'a bomb of fragments: 17 000 empty ones of a compressed message',
+    'a bomb of fragments: 17,000 empty ones of a compressed message',
     [packet(text('', { rsv: 4, fin: false }), times(17_000, part(''))), untilClose],
-    '16 384 fragments',
+    '16,384 fragments',
     { alone: true }
   ]]
 }, { to: 'deflate', first: open })

@@ -10,22 +10,22 @@ const RESETS: ReadonlyArray<readonly [when: string, send: readonly Step[], to?: 
   ['before a byte was sent', []],
   ['within the request line', ['GET /w']],
   ['within the head', ['GET PATH HTTP/1.1\r\nHost: a\r\nUpgrade: webs']],
-  ['right behind the handshake', [ask()]],
-  ['right behind a refused handshake', [DRAFT]],
+  ['right after the handshake', [ask()]],
+  ['right after a rejected handshake', [DRAFT]],
   ['while a hook is slow', [ask()], 'slow'],
   ['while a hook is slow, with messages sent', [ask({}, undefined, text('hello'))], 'slow'],
-  ['while a hook never answers', [ask()], 'stuck'],
-  ['when it was open', [open]],
-  ['within a frame head', [open, long.subarray(0, 3)]],
+  ['while a hook never finishes', [ask()], 'stuck'],
+  ['while the connection is open', [open]],
+  ['within a frame header', [open, long.subarray(0, 3)]],
   ['within a payload', [open, long.subarray(0, 100)]],
   ['between two fragments', [open, begun('a')]],
-  ['right behind a message', [open, text('hello')]],
-  ['behind a ping', [open, frame(PING, 'p')]],
-  ['with 1 MiB of answer unread', [open, stopReading, text(xs(MIB))]],
+  ['right after a message', [open, text('hello')]],
+  ['after a ping', [open, frame(PING, 'p')]],
+  ['with 1 MiB of output unread', [open, stopReading, text(xs(MIB))]],
   ['while a message is inflated', [open, text(hex('4bcc4a04'), { rsv: 4 })], 'deflate'],
-  ['right behind its close frame', [open, close(1000)]],
+  ['right after its close frame', [open, close(1000)]],
   ['when both close frames were exchanged', [open, close(1000), untilClose]],
-  ['right behind a bad frame', [open, frame(3)]],
+  ['right after a bad frame', [open, frame(3)]],
   ['while the server waits for its close frame', [open, TOO_BIG, untilClose], 'deflate']
 ]
 
@@ -35,15 +35,15 @@ const resets = cases({
   ])
 })
 
-const NO_FRAME = 'RFC 6455 §7.1.5: 1006; no frame is due'
+const NO_FRAME = 'RFC 6455 §7.1.5: 1006; no close frame is sent'
 const halfOpen = cases({
   '101, TCP ends': [
-    ['the end of TCP when it was open', [open, fin], NO_FRAME],
-    ['the end of TCP within a frame', [open, long.subarray(0, 8), fin], NO_FRAME],
-    ['the end of TCP between two fragments', [open, begun('a'), fin], NO_FRAME]
+    ['a FIN while the connection is open', [open, fin], NO_FRAME],
+    ['a FIN within a frame', [open, long.subarray(0, 8), fin], NO_FRAME],
+    ['a FIN between two fragments', [open, begun('a'), fin], NO_FRAME]
   ],
   'echo "hello", TCP ends': [
-    ['the end of TCP behind a message', [open, text('hello'), untilEchoes(1), fin], NO_FRAME]
+    ['a FIN after a message', [open, text('hello'), untilEchoes(1), fin], NO_FRAME]
   ]
 })
 
@@ -60,7 +60,7 @@ const DEFAULT = 'closeTimeoutMs is 5 s'
 
 /** The peer holds its side of TCP open. */
 const unfinished = cases({
-  '426, TCP ends': [['a refused handshake, and TCP held open', DRAFT, LIMIT, { to: 'hasty' }]],
+  '426, TCP ends': [['a rejected handshake, and TCP held open', DRAFT, LIMIT, { to: 'hasty' }]],
   '503, TCP ends': [['a stuck hook, and TCP held open', ask(), LIMIT, { to: 'stuck' }]],
   'close 1002, TCP ends': [
     ['a bad frame, and TCP held open', [open, frame(3)], LIMIT, { to: 'hasty' }],
@@ -75,7 +75,10 @@ const unfinished = cases({
 const stubborn = cases({
   'close 1009, TCP ends': [
     ['a close frame that is never answered', [open, TOO_BIG, untilClose], LIMIT],
-    ['a close frame answered with a text', [open, TOO_BIG, untilClose, text('late')], 'not handled']
+    [
+      'a close frame answered with a text message',
+      [open, TOO_BIG, untilClose, text('late')], 'not handled'
+    ]
   ]
 }, { to: 'deflate', habit: 'stubborn' })
 

@@ -26,13 +26,19 @@ const good = cases({
       ['header names and tokens in odd case', {
         Upgrade: undefined, uPGRADE: 'WebSocket', Connection: undefined, CONNECTION: 'a, UPGRADE'
       }, 'RFC 6455 §4.2.1: case does not matter'],
-      ['a list with a hole', { 'Sec-WebSocket-Protocol': 'a,,b' }, 'RFC 9110 §5.6.1.2: ignored'],
-      ['deflate where it is off', { [EXTENSIONS]: 'permessage-deflate' }, 'RFC 6455 §9.1'],
-      ['nonsense for extensions where none is on', { [EXTENSIONS]: ';;,=,"' }, 'it is not read']
+      [
+        'a list with an empty item',
+        { 'Sec-WebSocket-Protocol': 'a,,b' }, 'RFC 9110 §5.6.1.2: ignored'
+      ],
+      ['deflate when it is disabled', { [EXTENSIONS]: 'permessage-deflate' }, 'RFC 6455 §9.1'],
+      ['malformed extensions when none is enabled', { [EXTENSIONS]: ';;,=,"' }, 'it is not read']
     ] as const).map(([name, headers, why]) => [name, [ask(headers), text('hello')], why] as const)
   ],
   'echo "1", echo "2", echo "3", TCP stays open': [
-    ['three texts behind the handshake', behind(text('1'), text('2'), text('3')), NOTHING_LOST]
+    [
+      'three text messages after the handshake',
+      behind(text('1'), text('2'), text('3')), NOTHING_LOST
+    ]
   ]
 })
 
@@ -46,7 +52,7 @@ export const refusals: readonly Case[] = cases({
     ...[15, 17, 18].map((bytes) => [
       `a key of ${bytes} bytes`, withKey(Buffer.alloc(bytes).toString('base64')), 'RFC 6455 §4.1, 7'
     ] as const),
-    ['a key that is no base64', withKey('!!!!!!!!!!!!!!!!!!!!!!=='), 'RFC 6455 §4.2.1, 5'],
+    ['a key that is not base64', withKey('!!!!!!!!!!!!!!!!!!!!!!=='), 'RFC 6455 §4.2.1, 5'],
     ['a key in base64url', withKey('-_-_-_-_-_-_-_-_-_-_-w=='), 'RFC 4648 §4, not §5'],
     ['two keys', ask({ 'Sec-WebSocket-Key': [KEY, KEY] }), 'RFC 6455 §11.3.1: once only'],
     ['HTTP/1.0', ask({}, 'GET PATH HTTP/1.0'), 'RFC 6455 §4.2.1, 1'],
@@ -71,7 +77,7 @@ export const refusals: readonly Case[] = cases({
 
 const plain = cases({
   '426, TCP ends': [
-    ['a request without version', 'GET PATH\r\n\r\n', 'HTTP/0.9: the end of TCP ends an answer']
+    ['a request without version', 'GET PATH\r\n\r\n', 'HTTP/0.9: a FIN ends the response']
   ],
   '426, TCP stays open': ([
     ['no Upgrade', { Upgrade: undefined }],
@@ -95,7 +101,7 @@ const MANY = Object.fromEntries(Array.from({ length: 1000 }, (_, i) => [`X-${i}`
 const malformed = cases({
   '400, TCP ends': [
     ['a folded header', `GET PATH HTTP/1.1\r\n${GOOD}${FOLDED}`, 'RFC 9112 §5.2: rejected'],
-    ['a blank before the colon', withHeader('X-A : b'), 'RFC 9112 §5.1: 400'],
+    ['a space before the colon', withHeader('X-A : b'), 'RFC 9112 §5.1: 400'],
     ['a header without colon', withHeader('nonsense'), 'RFC 9112 §5'],
     ['a NUL in a header', withHeader('X-A: b\0c'), 'RFC 9110 §5.5'],
     ['a lone CR in a header', withHeader('X-A: b\rc'), 'RFC 9112 §2.2'],
@@ -103,13 +109,15 @@ const malformed = cases({
     ['lines that end with LF alone', LINES_OF_LF, 'RFC 9112 §2.2; Node requires both'],
     ['a length, chunks', ask({ 'Content-Length': '5', 'Transfer-Encoding': 'chunked' }), SMUGGLING],
     ['two different Content-Lengths', ask({ 'Content-Length': ['5', '6'] }), SMUGGLING],
-    ['a method in small letters', ask({}, 'get PATH HTTP/1.1'), 'RFC 9110 §9.1: case matters'],
+    ['a method in lower case', ask({}, 'get PATH HTTP/1.1'), 'RFC 9110 §9.1: case matters'],
     ['HTTP/9.9', ask({}, 'GET PATH HTTP/9.9'), 'RFC 9112 §2.3'],
     ['half an escape in the URL', ask({}, 'GET PATH%2 HTTP/1.1'), 'RFC 3986 §2.1'],
     ['HTTP/2 without negotiation', 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'RFC 9113 §3.4'],
-    ['a TLS hello on a plain port', hex('16 03 01 00 a5 01 00 00 a1 03 03 00 00 00 00'), 'no HTTP'],
-    ['noise instead of a head', noise(512, 1), 'no HTTP'],
-    ['half a head, and the end of TCP', [`GET PATH HTTP/1.1\r\n${GOOD}`, fin], 'RFC 9112 §8']
+    [
+      'a TLS hello on a plain port', hex('16 03 01 00 a5 01 00 00 a1 03 03 00 00 00 00'), 'not HTTP'
+    ],
+    ['noise instead of a head', noise(512, 1), 'not HTTP'],
+    ['half a head, and a FIN', [`GET PATH HTTP/1.1\r\n${GOOD}`, fin], 'RFC 9112 §8']
   ],
   '431, TCP ends': ([
     ['a header of 20 KiB', ask({ 'X-A': 'a'.repeat(20_480) })],
@@ -117,8 +125,8 @@ const malformed = cases({
     ['a URL of 20 KiB', ask({}, `GET PATH?${'a'.repeat(20_480)} HTTP/1.1`)]
   ] as const).map(([name, send]) => [name, send, 'RFC 6585 §5; Node accepts 16 KiB'] as const),
   'nothing, TCP ends': [
-    ['a CONNECT', ask({}, 'CONNECT 127.0.0.1:25 HTTP/1.1'), 'RFC 9110 §9.3.6: this is no proxy'],
-    ['no byte, and the end of TCP', fin, 'a port scan']
+    ['a CONNECT', ask({}, 'CONNECT 127.0.0.1:25 HTTP/1.1'), 'RFC 9110 §9.3.6: this is not a proxy'],
+    ['no byte, and a FIN', fin, 'a port scan']
   ]
 })
 
@@ -127,15 +135,15 @@ const [first, second] = [halves.subarray(0, 19), halves.subarray(19)]
 
 const pipelined = cases({
   'close 1002, TCP ends': [
-    ['a handshake and a second one behind it', [ask(), ask()], 'frames follow: G is FIN 0, RSV1'],
-    ['a handshake and noise behind it', behind(hex('ff'), noise(4096, 2)), 'RFC 6455 §5.2'],
+    ['a handshake and a second one after it', [ask(), ask()], 'frames follow: G is FIN 0, RSV1'],
+    ['a handshake and noise after it', behind(hex('ff'), noise(4096, 2)), 'RFC 6455 §5.2'],
     ['noise in a slow hook', behind(hex('ff'), noise(MIB, 3)), 'RFC 6455 §5.2', { to: 'slow' }]
   ],
   '426, 101, echo "hello", TCP stays open': [
-    ['an upgrade behind a GET', [ask({ Upgrade: undefined }), ask(), text('hello')], 'in order']
+    ['an upgrade after a GET', [ask({ Upgrade: undefined }), ask(), text('hello')], 'in order']
   ],
   '426, TCP ends': [
-    ['a good upgrade behind a bad one', [withVersion('8'), ask(), text('hello')], 'TCP must end']
+    ['a good upgrade after a bad one', [withVersion('8'), ask(), text('hello')], 'TCP must end']
   ],
   'echo "ab", a pong, TCP stays open': [
     [
@@ -144,17 +152,17 @@ const pipelined = cases({
     ]
   ],
   [`1025 echoes (${8 * MIB + 5} bytes), TCP stays open`]: [[
-    '8 MiB of messages behind the head while a hook is slow',
+    '8 MiB of messages after the head while a hook is slow',
     [behind(text('first')), flood(times(8, text(xs(8192))), 128), untilEchoes(1025)],
-    'nothing is lost; TCP holds it back',
+    'nothing is lost; TCP applies backpressure',
     { to: 'slow', alone: true }
   ]],
   '503, TCP ends': [
-    ['a hook that never answers', ask(), 'upgradeTimeoutMs', { to: 'stuck' }],
-    ['a stuck hook, and the end of TCP', [ask(), fin], 'half-open TCP is answered', { to: 'stuck' }]
+    ['a hook that never finishes', ask(), 'upgradeTimeoutMs', { to: 'stuck' }],
+    ['a stuck hook, and a FIN', [ask(), fin], 'half-open TCP is answered', { to: 'stuck' }]
   ],
   'echo "first half second", TCP stays open': [
-    ['half a text behind the handshake', [behind(first), second], NOTHING_LOST]
+    ['half a text message after the handshake', [behind(first), second], NOTHING_LOST]
   ]
 })
 

@@ -32,31 +32,39 @@ const WHOLE = 'RFC 6455 §5.6: only the whole message must be valid'
 export const texts = cases({
   'close 1007, TCP ends': [
     ...INVALID.flatMap(([name, list]) => list.map((bytes) =>
-      [`a text with ${name}: ${bytes}`, text(hex(bytes)), 'RFC 6455 §8.1, RFC 3629 §3'] as const)),
+      [
+        `a text message with ${name}: ${bytes}`, text(hex(bytes)), 'RFC 6455 §8.1, RFC 3629 §3'
+      ] as const)),
     ...SPLIT.map(([name, parts]) =>
       [name, fragments(TEXT, ...parts.map(hex)), 'RFC 6455 §8.1: at the end, or before'] as const),
     ...INVALID.map(([name, [bytes = '']]) =>
       [`a close whose reason has ${name}`, close(1000, hex(bytes)), 'RFC 6455 §5.5.1'] as const),
-    ['FF behind 1 MiB less a byte', text(packet(xs(MIB - 1), hex('ff'))), 'RFC 6455 §8.1']
+    ['FF after 1 MiB minus one byte', text(packet(xs(MIB - 1), hex('ff'))), 'RFC 6455 §8.1']
   ],
   'echo "good", close 1007, TCP ends': [
-    ['a good text, and one of FF behind it', packet(text('good'), text(hex('ff'))), 'RFC 6455 §8.1']
+    [
+      'a good text message, and one of FF after it',
+      packet(text('good'), text(hex('ff'))), 'RFC 6455 §8.1'
+    ]
   ],
   ...Object.fromEntries(VALID.map((bytes) => [
     `echo ${JSON.stringify(hex(bytes).toString())}, TCP stays open`,
-    [[`a text of the bytes ${bytes}`, text(hex(bytes)), 'RFC 3629 §3: valid']]
+    [[`a text message of the bytes ${bytes}`, text(hex(bytes)), 'RFC 3629 §3: valid']]
   ])),
   'echo "0xfffe", TCP stays open': [
-    ['a binary with FF and FE', frame(BINARY, hex('ff fe')), 'RFC 6455 §5.6: bytes of any kind']
+    [
+      'a binary message with FF and FE',
+      frame(BINARY, hex('ff fe')), 'RFC 6455 §5.6: bytes of any kind'
+    ]
   ],
   'echo "€", TCP stays open': [
     ['a euro sign split over fragments', fragments(TEXT, ...['e2', '82', 'ac'].map(hex)), WHOLE]
   ],
   'echo "😀", a pong, TCP stays open': [[
-    'a ping within a smiley', packet(begun(hex('f0 9f')), frame(PING), part(hex('98 80'), true)),
+    'a ping within an emoji', packet(begun(hex('f0 9f')), frame(PING), part(hex('98 80'), true)),
     'RFC 6455 §5.4, §5.6'
   ]],
   'close 1000, TCP ends': [
-    ['a close whose reason is a smiley', close(1000, '😀'), 'RFC 6455 §5.5.1']
+    ['a close whose reason is an emoji', close(1000, '😀'), 'RFC 6455 §5.5.1']
   ]
 }, { first: open })

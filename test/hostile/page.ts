@@ -2,7 +2,7 @@ import type { Report } from './attack.ts'
 import type { ServerKind } from './server.ts'
 import { GROUPS } from './suite.ts'
 
-/** One column of each table. The first one is this library. */
+/** One table column per server. The first is this library. */
 const SERVERS: ReadonlyArray<readonly [kind: ServerKind, title: string]> = [
   ['ours', 'fastify-websock'],
   ['ws', 'bare ws'],
@@ -12,7 +12,7 @@ const SERVERS: ReadonlyArray<readonly [kind: ServerKind, title: string]> = [
 const INTRO = [
   '# Hostile peers',
   '',
-  'What each server answers to invalid and abusive input.',
+  'How each server responds to invalid and abusive input.',
   '`npm run --silent test:hostile -- --markdown > test/hostile/results.md` writes this page.',
   '',
   `Each server echoes each message, on Node.js ${process.versions.node}, in a process of its own ` +
@@ -21,11 +21,11 @@ const INTRO = [
   'promises something else.',
   'Some cases set time limits such as `closeTimeoutMs` to half a second, which the other two ' +
   'servers do not have.',
-  '"TCP stays open" means for longer than this library waits.',
+  '"TCP stays open" means that the socket outlasts the timeouts of this library.',
   '',
-  'The memory is read each 50 ms, after a collection where it is over 32 MiB.',
+  'Memory is sampled every 50 ms, after a garbage collection if it is above 32 MiB.',
   'The servers run with `--max-semi-space-size=2` and `MALLOC_ARENA_MAX=1`, so that RSS shows ' +
-  'what is kept and not what is yet to be collected; without that this library reached 83 MiB.',
+  'retained memory rather than uncollected garbage; without them, this library reached 83 MiB.',
   ''
 ]
 

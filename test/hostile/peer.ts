@@ -68,7 +68,9 @@ export class Peer {
     }
   }
 
-  /** Resolves when more can be written, when TCP has ended, or when the server does not read. */
+  /**
+   * Resolves when more can be written, when the socket closes, or when the server stops reading.
+   */
   async write (bytes: string | Uint8Array): Promise<void> {
     if (!this.socket.writable || this.socket.write(bytes)) return
     const signal = AbortSignal.timeout(8000)
@@ -165,7 +167,7 @@ export const open: Step = async (peer) => {
   ) throw new NotSupported('no permessage-deflate')
 }
 
-/** Sends the same bytes repeatedly, as fast as the server reads, until TCP ends. */
+/** Sends the same bytes repeatedly, as fast as the server reads, until the socket closes. */
 export function flood (bytes: Uint8Array, repeat: number): Step {
   return async (peer) => {
     for (let i = 0; i < repeat && peer.socket.writable; i++) {
@@ -188,7 +190,7 @@ export function drip (bytes: Uint8Array | ((peer: Peer) => string)): Step {
 
 export const fin: Step = ({ socket }) => { socket.end() }
 
-/** Ends TCP with a reset, once all bytes have left. */
+/** Resets the TCP connection once all bytes are sent. */
 export const reset: Step = async ({ socket }) => {
   if (socket.writableLength > 0) await new Promise((resolve) => socket.write('', resolve))
   socket.resetAndDestroy()

@@ -21,7 +21,7 @@ const KNOWN = new Set([
 
 t.setTimeout(280_000)
 
-/** Starts an echo server that notes the calls of the handler for each connection. */
+/** Starts an echo server that records the handler's calls for each connection. */
 async function startTarget (t: Test): Promise<TestServer & { calls: Map<string, string[]> }> {
   const calls = new Map<string, string[]>()
   const note = ({ id }: { id: string }, call: string): void => {
@@ -58,7 +58,7 @@ function build (random: Random): Buffer {
     ])
 }
 
-/** Sends random bytes on a new connection. Returns the status of the answer, or the close code. */
+/** Sends random bytes on a new connection. Returns the HTTP status or the close code. */
 async function attack (t: Teardown, port: number, random: Random): Promise<string> {
   const client = await connectRaw(t, port)
   const bytes = build(random)

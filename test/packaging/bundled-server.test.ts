@@ -22,7 +22,7 @@ async function main () {
 }
 main()
 `
-// Packages of Fastify call `require` for modules of Node, which esbuild leaves to the program.
+// Fastify's packages `require` Node's built-in modules, so an ESM bundle must define `require`.
 const FORMATS: Record<string, BuildOptions> = {
   cjs: { format: 'cjs' },
   mjs: {
@@ -34,7 +34,7 @@ const FORMATS: Record<string, BuildOptions> = {
   }
 }
 
-void t.test('a server that is bundled into one file has the page of its document', async (t) => {
+void t.test('a server bundled into one file serves its AsyncAPI page', async (t) => {
   const folder = t.testdir()
   for (const [extension, options] of Object.entries(FORMATS)) {
     const outfile = join(folder, `server.${extension}`)

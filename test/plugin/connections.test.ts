@@ -9,7 +9,7 @@ void t.test('an app counts its connections, and closes those of a route', async 
     const websocketHandler = {
       init: (_args: unknown, ws: any) => ws.push(ws.id),
       handleInfo: (_info: unknown, _state: unknown, ws: any) => ws.stop('normal', [4001, 'kicked']),
-      // Connections that have begun to end are not counted, also while `terminate` runs.
+      // Closing connections are not counted, even while `terminate` is running.
       terminate: async () => await released
     }
     app.get('/rooms/:room', { websocketHandler })

@@ -50,7 +50,7 @@ void t.test('drain calls handleDrain, closes all connections, and rejects new on
   t.equal((await fetch(server.http('/nowhere'))).status, 404, 'HTTP requests are still answered')
 })
 
-/** A route whose callbacks wait for `go`. `log`: what is called, in order. */
+/** Starts a route whose callbacks wait for `go`. `log` records the calls in order. */
 async function startSlow (t: Teardown, options: WebsockOptions = {}) {
   const events = new EventEmitter()
   const log: string[] = []
@@ -121,7 +121,7 @@ void t.test('a connection can still close normally while a drain waits for it', 
   t.match(server.log.filter((line) => line.startsWith('terminate')).sort().join(), /normal.*remote/)
 })
 
-void t.test('a drain abandons a callback that never settles after terminateTimeoutMs', async (t) => {
+void t.test('a drain abandons a stuck callback after terminateTimeoutMs', async (t) => {
   const server = await startSlow(t, { terminateTimeoutMs: 200 })
   const client = await connect(t, server.url('/'))
   const holds = once(server.events, 'holds')

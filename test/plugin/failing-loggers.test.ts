@@ -16,9 +16,9 @@ const UNREADABLE = Object.entries<unknown>({
   undefined
 })
 
-/** The options of an app whose logger calls `write` for each line of the library. */
+/** Returns the options of an app whose logger calls `write` for each log entry of the library. */
 function withLogger (write: () => unknown, child = (_bindings: object): void => {}): object {
-  // Fastify logs its own lines too.
+  // Ignore Fastify's own log entries.
   const line = (_fields: unknown, text?: string): unknown =>
     /engine|listener|websocket/.test(String(text)) ? write() : undefined
   const names = ['fatal', 'debug', 'trace', 'silent']

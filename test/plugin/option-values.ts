@@ -1,13 +1,13 @@
 import type { WebsockOptions } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 
-/** Values that an option accepts and refuses. */
+/** The values that an option accepts and rejects. */
 interface Row {
   /** True for an option of the plugin that a route may not set. */
   readonly pluginOnly?: true
   readonly accepted: readonly unknown[]
   readonly refused: readonly unknown[]
-  /** Matches the rule in the error text. */
+  /** Matches the rule in the error message. */
   readonly expected: RegExp
 }
 

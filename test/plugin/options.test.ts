@@ -26,7 +26,7 @@ async function failure (
   return { message: 'it did not fail' }
 }
 
-/** The names in the text of an error. */
+/** Extracts the option names from an error message. */
 const namesIn = (message: string, start: RegExp): string[] =>
   message.replace(start, '').replace(/^ Known are: /, '').split(', ').sort()
 
@@ -74,7 +74,7 @@ for (const name of names) {
     }
   })
 
-  void t.test(`${name} of a route is ${pluginOnly === true ? 'rejected' : 'checked'}`, async (t) => {
+  void t.test(`${name} on routes is ${pluginOnly === true ? 'rejected' : 'checked'}`, async (t) => {
     const { app } = buildApp(t, { level: 'silent' })
     await app.register(websock)
     let last = 0
@@ -129,7 +129,7 @@ void t.test('websocketOptions that are not an object are rejected', async (t) =>
   t.notOk(app.hasRoute({ method: 'GET', url: '/x' }))
 })
 
-void t.test("undefined is the default, or for a route the plugin's option", async (t) => {
+void t.test('undefined selects the default, or on a route the plugin option', async (t) => {
   for (const name of names) await t.resolves(register(t, { [name]: undefined }), name)
   const nested = { compress: { threshold: undefined }, drain: { timeoutMs: undefined } } as never
   const wanted = { compress: { threshold: 1024 }, drain: { timeoutMs: 30_000 } }

@@ -17,20 +17,23 @@ const ledger = {
 }
 
 /**
- * Sends numbered messages until it is stopped. After each reconnect it sends the unconfirmed
- * messages again.
+ * Sends numbered messages until it is stopped. After each reconnect it retries the unacknowledged
+ * ones.
  */
 class PersistentClient {
   readonly #unconfirmed: string[] = []
   readonly over: Promise<void>
   sent = 0
   #stopping = false
-  /** True when the client is connected and has got a confirmation since. */
+  /** True when the client has received an acknowledgement on its current connection. */
   served = false
 
   constructor (readonly id: number, readonly url: string) { this.over = this.#run() }
 
-  /** Sends no new messages. `over` resolves when all are confirmed, or may stay unconfirmed. */
+  /**
+   * Stops sending. `over` resolves when all messages are acknowledged, unless `unconfirmed` allows
+   * some to stay pending.
+   */
   stop (unconfirmed = false): void {
     this.#stopping = true
     if (unconfirmed) this.#unconfirmed.length = 0
@@ -111,7 +114,7 @@ void t.test(TITLE, { timeout: 120_000 }, async (t) => {
     if (deploy < 3) upcoming = start()
     const refused = new Promise<void>((resolve) => { ledger.onRefusal = resolve })
     const closed = current.next<number>('closed')
-    // The proxy switches before the old server drains, or when it has refused the first client.
+    // The proxy switches either before the old server drains, or after its first rejection.
     if (deploy % 2 === 0) proxy.targetPort = next.port
     current.child.kill('SIGTERM')
     if (deploy % 2 === 1) {

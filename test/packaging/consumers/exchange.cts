@@ -7,8 +7,8 @@ import { WebSocket } from 'ws'
 interface Ask { ref?: string, ask: string }
 
 /**
- * Adds a route whose types are declared with the `typed` that the consumer has imported. Asks it
- * `hi` with the client, closes the app and prints the answer.
+ * Adds a route whose types are declared with the consumer's own import of `typed`. Sends it `hi`
+ * with the client, closes the app and prints the reply.
  */
 export async function exchange (app: FastifyInstance, declare: typeof typed): Promise<void> {
   app.get('/echo', {
