@@ -12,6 +12,7 @@ const SAME_IDS: ReadonlyArray<readonly [Id, Id]> = [
   ['a', ['a']],
   [['ann', '1'], ['ann', '1']],
   [['', '1'], ['', '1']],
+  [[null, 'ann', '1'], [null, 'ann', '1']],
   [7, '7'],
   [0, '0'],
   [['ann', 7], ['ann', '7']]
@@ -19,9 +20,12 @@ const SAME_IDS: ReadonlyArray<readonly [Id, Id]> = [
 const DIFFERENT_IDS: ReadonlyArray<readonly [Id, Id]> = [
   ['a', 'b'],
   [['ann', '1'], 'ann1'],
-  [['ann', '11'], ['ann1', '1']]
+  [['ann', '11'], ['ann1', '1']],
+  [[null, '2'], ['', '2']],
+  [[null, '3'], ['null', '3']],
+  [[null, '4'], '4']
 ]
-const EMPTY_IDS: readonly Id[] = [null, '', [null], [''], ['ann', null], ['ann', ''], [null, '1']]
+const EMPTY_IDS: readonly Id[] = [null, '', [null], [''], ['ann', null], ['ann', '']]
 
 for (const [first, second] of SAME_IDS) {
   void t.test(`${JSON.stringify(second)} is a duplicate of ${JSON.stringify(first)}`, async (t) => {

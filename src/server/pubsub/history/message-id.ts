@@ -9,7 +9,8 @@ type MessageIdPart = string | number | null | undefined
  * The idempotency key of a kept message: a string, a number, or an array of them that together form
  * one id. Numbers count as their strings.
  *
- * The message has no id if any part is `undefined` or `null`, or if the last part is `''`.
+ * The message has no id if any part is `undefined`, or if the last part is `null` or `''`. In an
+ * earlier part, such as an optional tenant, `null` and `''` are ordinary values.
  */
 export type MessageId = MessageIdPart | readonly MessageIdPart[]
 
@@ -26,14 +27,15 @@ export function dedupKeyOf (id: MessageId, logger: ThrottledLogger): string | un
   if (parts.includes(undefined)) return undefined
   // Clients in other languages write a missing ref like this. As an id, it would make all their
   // messages duplicates of the first one.
-  if (parts.includes(null) || parts.at(-1) === '') {
+  if (parts.at(-1) === null || parts.at(-1) === '') {
     const message = 'the `id` of a kept message is null or empty, so it is not deduplicated: ' +
       'pass a unique id, or undefined for none; this is logged once'
     logger.logThrottled('warn', {}, message, Infinity)
     return undefined
   }
   const strings = parts.map((part) => Number.isFinite(part) ? String(part) : part)
-  const isValid = strings.length > 0 && strings.every((part) => typeof part === 'string')
+  const isValid = strings.length > 0 &&
+    strings.every((part) => typeof part === 'string' || part === null)
   if (!isValid || strings.join('').length > MAX_ID_LENGTH) {
     const expected =
       `a string, a number or an array of them, with at most ${MAX_ID_LENGTH} characters in all`
