@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import { existsSync, renameSync, rmSync, statSync, utimesSync } from 'node:fs'
+import { existsSync, renameSync, rmSync, statfsSync, statSync, utimesSync } from 'node:fs'
 import { SCHEMA, STATEMENTS, VERSION, type Sql } from './schema.ts'
 import {
   openDatabase, prepareAll, readPragma, transact, TRANSACTION,
@@ -90,8 +90,12 @@ export class DatabaseFile {
 
   /** How many more bytes fit into the file before it reaches its own size limit. */
   get freeBytes (): number {
+    return this.#pragma('max_page_count') * this.#pragma('page_size') - this.#usedBytes
+  }
+
+  get #usedBytes (): number {
     const usedPages = this.#pragma('page_count') - this.#pragma('freelist_count')
-    return (this.#pragma('max_page_count') - usedPages) * this.#pragma('page_size')
+    return usedPages * this.#pragma('page_size')
   }
 
   /**
@@ -104,14 +108,19 @@ export class DatabaseFile {
   }
 
   /**
-   * Rebuilds the file, once.
+   * Rebuilds the file, once. Returns false if that is still due, because the disk lacks the room.
    *
    * Compatibility (0.4.0): it did not overwrite what it deleted, so expired messages would stay
    * readable in the free pages of its files.
    */
-  scrub (): void {
-    if (this.#pragma('application_id') === SCRUBBED_ID) return
+  scrub (): boolean {
+    if (this.#pragma('application_id') === SCRUBBED_ID) return true
+    // VACUUM writes a temporary copy, and then another into the WAL. Without room for both it would
+    // fail only after filling the disk, which other programs may need.
+    const { bavail, bsize } = statfsSync(this.#path)
+    if (bavail * bsize < 2 * this.#usedBytes) return false
     this.#database.exec(`VACUUM; PRAGMA application_id = ${SCRUBBED_ID}`)
+    return true
   }
 
   /** Updates the modification times, so that cleaners of `/tmp` leave the files alone. */

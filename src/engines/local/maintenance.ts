@@ -41,9 +41,11 @@ export class Maintenance {
     this.#isWalTruncationDue = true
     while (await this.#database.transact('write', sweep)) await nextTurn()
     await this.#database.use((file) => file.touch())
-    // Once in a process: on a disk without room for it, every attempt would fill the disk.
+    // Only at the start of a process, because it blocks.
     if (this.#isScrubTried) return
     this.#isScrubTried = true
-    await this.#database.use((file) => file.scrub())
+    if (await this.#database.use((file) => file.scrub())) return
+    throw new Error(`text that 0.4.0 has deleted remains readable in ${this.#database.path}, ` +
+      "because the disk has no room to rebuild it: free twice the file's size, and restart")
   }
 }
