@@ -6,7 +6,9 @@ type Waiter = (id: string | undefined) => void
 
 /** A message in the outbox. */
 export interface PendingAppend {
+  /** The sequence number. */
   readonly number: number
+  /** The hash of the message's `id`, if it has one: `OutgoingEntry.dedupKey`. */
   readonly mark: string | undefined
   /** Emptied when the message leaves the queue, because `RetryMatcher` may hold on to the rest. */
   payload: Uint8Array
