@@ -10,6 +10,8 @@ const ECHO_TIMEOUT_MS = 3_000
 
 const SESSION_SETTINGS = `
   SET application_name = 'fastify-websock';
+  -- A function in "public" with a closer signature would be called instead of a built-in one.
+  SET search_path = pg_catalog, pg_temp;
   SET lock_timeout = ${LOCK_TIMEOUT_MS};
   -- The functions read after they have taken the writer lock, and must see the latest commits.
   SET default_transaction_isolation = 'read committed';
