@@ -9,6 +9,7 @@ import { begin, sayInSql, startPostgresRooms } from '../helpers/postgres-rooms.t
 import { createDatabase, startPostgres } from '../helpers/postgres.ts'
 
 const MAX_MESSAGE_BYTES = 1024 * 1024 - 120
+const MAX_DEPTH = 2_000
 
 void t.test('broadcasts in transactions', { skip: skipWithout('postgres') }, async (t) => {
   const server = await startPostgres(t)
@@ -119,6 +120,12 @@ void t.test('broadcasts in transactions', { skip: skipWithout('postgres') }, asy
     })
   })
 
+  await t.test('delivers a message from SQL of the maximum depth', async (t) => {
+    const { pool, client } = await setUp(t)
+    await sayInPlainSql(pool, nestedMessage(MAX_DEPTH))
+    t.strictSame(await hear(client, 1), [1])
+  })
+
   await t.test('overrides a position that a message from SQL contains', async (t) => {
     const { pool, node, client } = await setUp(t)
     await sayInPlainSql(pool, { event: 'said', n: 1, position: 'forged' })
@@ -160,6 +167,7 @@ void t.test('broadcasts in transactions', { skip: skipWithout('postgres') }, asy
       [['a', '{"a":[{"__proto__":1}]}', 10, 1000], /must not contain the key __proto__/],
       [['a', '{"constructor":{"prototype":1}}', 10, 1000], /must not contain the key/],
       [['a', { text: 'x'.repeat(MAX_MESSAGE_BYTES) }, 10, 1000], /the limit is 1048456: split it/],
+      [['a', nestedMessage(MAX_DEPTH + 1), 10, 1000], /nested in more than 2000 levels/],
       [['a', {}, 0, 1000], /keep_messages must be from 1 to 65536/],
       [['a', {}, null, 1000], /keep_messages must be/],
       [['a', {}, 10, 604_800_001], /keep_ms must be from 1 to 604800000/],
@@ -194,4 +202,11 @@ void t.test('encodeBroadcast rejects what a kept topic cannot carry', async (t) 
 
 async function sayInPlainSql (pool: Pool, message: object, id?: string): Promise<void> {
   await pool.query("SELECT websock.broadcast('room a', $1, 10, 60000, $2)", [message, id])
+}
+
+/** Returns a message with a number inside `levels` levels of nesting, including its own. */
+function nestedMessage (levels: number): object {
+  let nested: unknown = 0
+  for (let level = 1; level < levels; level++) nested = [nested]
+  return { event: 'said', n: 1, nested }
 }

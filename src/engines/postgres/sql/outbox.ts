@@ -5,6 +5,11 @@ const RELAY_BATCH = 500
 /** A poll is followed by a pause of this many times its duration, up to MAX_PAUSE_MS. */
 const PAUSE_FACTOR = 10
 const MAX_PAUSE_MS = 5_000
+/**
+ * The maximum nesting of a message from SQL. PostgreSQL accepts JSON that is too deep for
+ * `JSON.stringify`, which no node could send. This leaves room above the default `maxMessageDepth`.
+ */
+const MAX_DEPTH = 2_000
 
 /** The functions that applications call in their transactions, and the relay that drains them. */
 export const OUTBOX_FUNCTIONS = `
@@ -76,6 +81,10 @@ BEGIN
       'the message must be a JSON object, got %s: wrap it with jsonb_build_object()',
       coalesce(jsonb_typeof(message), 'NULL')
     );
+  END IF;
+  IF message @? 'strict $.**{${MAX_DEPTH + 1}}' THEN
+    RAISE invalid_parameter_value USING MESSAGE =
+      'the message is nested in more than ${MAX_DEPTH} levels: flatten it';
   END IF;
   -- Nodes reject prototype poisoning, so such a message would reach nobody.
   IF message @? 'strict $.** ? (exists(@."__proto__") || exists(@."constructor"."prototype"))' THEN
