@@ -1,4 +1,3 @@
-import { getOrAdd } from '../maps.ts'
 import { conjunctsOf, enter, type Located } from './references.ts'
 import { alternativesOf, toObject, type SchemaObject } from './subschemas.ts'
 
@@ -94,7 +93,8 @@ class FieldSearch {
 
   /** @param levels How many levels of properties and items to search. */
   fieldsOf (located: Located, levels: number): Fields {
-    const byLevels = getOrAdd(this.#cache, located.schema, () => [])
+    const byLevels = this.#cache.get(located.schema) ?? []
+    this.#cache.set(located.schema, byLevels)
     return (byLevels[levels] ??= this.#search(located, levels, []))
   }
 
