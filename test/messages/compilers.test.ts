@@ -1,4 +1,5 @@
 import { Type } from '@fastify/type-provider-typebox'
+import Ajv from 'ajv'
 import t from 'tap'
 import { typed } from '../../src/index.ts'
 import { ask, connectAndSend, endAfter } from '../helpers/client.ts'
@@ -87,4 +88,28 @@ void t.test('the error for an unsendable message names its discriminator', async
     'a message with the event "c": no member of the `send` schema has this event',
     'no event, by which the `send` schema tells messages apart'
   ].map((problem) => `Cannot be sent: ${problem}`))
+})
+
+void t.test('rejects a schema that violates the meta-schema, with the reason', async (t) => {
+  const receive = { type: 'string', minLength: -1 }
+  await t.rejects(
+    startUntyped(t, { schema: { websocket: { receive } }, websocketHandler: { handleIn () {} } }),
+    { code: 'FST_WEBSOCK_INVALID_SCHEMA', message: /minLength must be >= 0/ }
+  )
+})
+
+void t.test("rejects a union with an invalid member under the app's own Ajv", async (t) => {
+  const anyOf = ['say', 'shout'].map((event) => ({
+    type: 'object',
+    required: ['event'],
+    properties: { event: { const: event }, text: { type: 'string', minLength: -1 } }
+  }))
+  const ajv = new Ajv()
+  const starting = startServer(t, (app) => {
+    app.setValidatorCompiler(({ schema }) => ajv.compile(schema as object))
+    addUntyped(app, {
+      '/': { schema: { websocket: { receive: { anyOf } } }, websocketHandler: { handleIn () {} } }
+    })
+  })
+  await t.rejects(starting, { code: 'FST_WEBSOCK_INVALID_SCHEMA', message: /minLength must be/ })
 })

@@ -27,6 +27,12 @@ const DEFAULT_SERIALIZER_NAME = 'bound responseSchemaCompiler'
 const sharedIndexes = new WeakMap<CompilerOptions, SharedIndexes>()
 
 /**
+ * Why each compiler has rejected a schema. The fallbacks may compile a schema twice, and Ajv checks
+ * it against the meta-schema only the first time, so it would then accept an invalid one.
+ */
+const compileErrors = new WeakMap<ValidatorCompiler, WeakMap<object, unknown>>()
+
+/**
  * Builds the compilers for a route's message schemas from those of the route or the instance, so
  * that every type provider works.
  */
@@ -140,7 +146,15 @@ function succeeds (action: () => unknown): boolean {
 }
 
 function compile (compiler: ValidatorCompiler, schema: object, url: string): ValidateFunction {
-  return compiler({ schema, method: 'GET', url, httpPart: HTTP_PART }) as ValidateFunction
+  const errors = compileErrors.get(compiler) ?? new WeakMap<object, unknown>()
+  compileErrors.set(compiler, errors)
+  if (errors.has(schema)) throw errors.get(schema)
+  try {
+    return compiler({ schema, method: 'GET', url, httpPart: HTTP_PART }) as ValidateFunction
+  } catch (error) {
+    errors.set(schema, error)
+    throw error
+  }
 }
 
 /** For each way in which a validator may modify data: a schema, and data that it would modify. */
