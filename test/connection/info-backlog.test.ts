@@ -63,6 +63,25 @@ for (const [kind, createSnapshot] of Object.entries(SNAPSHOTS)) {
   })
 }
 
+void t.test('closes a slow reader whose handler waits in ws.drained()', async (t) => {
+  const reasons: TerminateReason[] = []
+  const server = await startRoute(t, {
+    init: (_args, ws) => { ws.subscribe('camera') },
+    async handleInfo (_info, _state, ws) {
+      ws.send(DOWNLOAD)
+      await ws.drained()
+    },
+    terminate: (reason) => { reasons.push(reason) }
+  }, LIMITS)
+  const client = await connect(t, server.url('/'))
+  client.socket.pause()
+  for (let n = 0; n < 100; n++) {
+    server.app.websock.publish('camera', createImage())
+    await nextTurn()
+  }
+  t.match(reasons, [{ type: 'error', code: 1013, error: { code: 'FST_WEBSOCK_SLOW_PEER' } }])
+})
+
 void t.test('the memory retained for a slow reader stays near the limit', async (t) => {
   const { publish } = await connectSlowReader(t)
   const before = await usedMemory()

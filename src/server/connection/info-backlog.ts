@@ -25,10 +25,11 @@ const BYTES_PER_VALUE = 16
 /**
  * Closes a slow reader whose queued infos use too much memory (`slowPeer: 'close'`).
  *
- * While a result is waiting for the peer, the mailbox delivers nothing. The peer's own messages are
- * then limited by pausing the socket, but infos keep arriving, and `maxMailboxInfos` only limits
- * their number. They cannot be dropped, because one may revoke the client's access. So this class
- * estimates the size of each info that arrives in that state. Other infos are never measured.
+ * While a result or a callback is waiting for the peer, the mailbox delivers nothing. The peer's
+ * own messages are then limited by pausing the socket, but infos keep arriving, and
+ * `maxMailboxInfos` only limits their number. They cannot be dropped, because one may revoke the
+ * client's access. So this class estimates the size of each info that arrives in that state. Other
+ * infos are never measured.
  */
 export class InfoBacklog {
   readonly #connection: InfoBacklogOwner
@@ -62,6 +63,13 @@ export class InfoBacklog {
     const { ending, transport: { queue } } = this.#connection
     if (!ending) this.#connection.closeSlowPeer(queue.bufferedBytes + this.#bytes)
   }
+}
+
+/** True while the mailbox waits for a slow peer, behind a result or a call of `ws.drained()`. */
+export function mustMeasureInfos (connection: ConnectionCore): boolean {
+  const { limits: { slowPeer }, transport: { queue } } = connection
+  if (slowPeer !== 'close') return false
+  return queue.overHighWaterMark || (queue.hasDrainWaiters && connection.callbackRuns)
 }
 
 /**

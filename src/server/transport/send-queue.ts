@@ -83,6 +83,9 @@ export class SendQueue implements BatchWriter, TickTask {
   /** The bytes that have left the socket so far, or -1 if it buffers none. See `countTaken`. */
   get bytesTaken (): number { return countTaken(this.socket, this.bytesSent) }
 
+  /** True while a call of `drained` is waiting for the peer. */
+  get hasDrainWaiters (): boolean { return this.#drainWaiters !== undefined }
+
   /** True if the mailbox must not deliver another item until `drained` resolves. */
   get overHighWaterMark (): boolean {
     if (!this.#open) return false
