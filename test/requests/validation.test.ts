@@ -178,6 +178,22 @@ void t.test('zod: z.void() replies with null', async (t) => {
   t.strictSame(await peer.ask({ event: 'reset', ref: 1 }), { $reply: 1, result: null })
 })
 
+void t.test('zod: rejects a join whose `since` is required at startup', async (t) => {
+  const route = buildRoute({
+    receive: z.discriminatedUnion('event', [
+      z.object({ event: z.literal('typing'), ref: z.string() }),
+      z.object({ event: z.literal('open'), since: z.string(), at: z.date() }),
+      z.object({ event: z.literal('state') })
+    ]),
+    joins: { open: (_message, _state, ws) => ws.reply() }
+  })
+  const starting = startServer(t, (app) => {
+    app.setValidatorCompiler(validatorCompiler)
+    addUntyped(app, { '/': route })
+  })
+  await t.rejects(starting, { message: /it requires `since` for `joins.open`/ })
+})
+
 const on = { event: { buy () {} } }
 const STARTUP_MISTAKES: Record<string, [schemas: object, handler: object, message: RegExp]> = {
   'a kind without a callback': [{ replies: { sell: {} } }, { on }, /add `on.event.sell`/],
@@ -195,18 +211,6 @@ const STARTUP_MISTAKES: Record<string, [schemas: object, handler: object, messag
     { receive: strictKind('buy', { ref: { type: 'string' } }), replies: { buy: {} } },
     { on },
     /it requires `ref` for `replies.buy`.*remove `ref` from the schema/
-  ],
-  'a join whose `since` is required by a zod union': [
-    {
-      receive: z.discriminatedUnion('event', [
-        z.object({ event: z.literal('sell'), ref: z.string() }),
-        z.object({ event: z.literal('buy'), since: z.string(), at: z.date() })
-      ]),
-      send: typed(),
-      joins: { buy: z.null() }
-    },
-    { on, handleIn () {} },
-    /it requires `since` for `joins.buy`/
   ],
   'an array of replies': [{ replies: [] }, { on }, /the reply schema of each kind/],
   'a mapError that is not a function': [
