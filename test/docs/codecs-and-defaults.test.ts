@@ -63,7 +63,7 @@ void t.test('a partial update stays partial only if its schema has no defaults',
   t.strictSame(await relay({ default: false }), { volume: 1, muted: false })
 })
 
-void t.test('json-schema-to-ts types a defaulted property as optional, with the flag', async (t) => {
+void t.test('the json-schema-to-ts flag makes a defaulted property optional', async (t) => {
   type Provider = JsonSchemaToTsProvider<{
     ValidatorSchemaOptions: { keepDefaultedPropertiesOptional: true }
   }>

@@ -92,8 +92,9 @@ const UUID = /^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{1
 /** Expands a step into steps in which one client sends or expects one message. */
 export function simplify ([names, what, value, answer]: Step): Step[] {
   return names.split(' ').flatMap((who): Step[] => {
-    if (what === 'isNotified') return [[who, 'receives',
-      { event: value, ref: FRESH, payload: answer }]]
+    if (what === 'isNotified') {
+      return [[who, 'receives', { event: value, ref: FRESH, payload: answer }]]
+    }
     if (!what.includes('/')) {
       return [[who, what, value],
         ...answer === undefined ? [] : [[who, 'receives', answer] as const]]
