@@ -1,5 +1,5 @@
 /** Settles like the promise, or rejects with `message` if that takes longer than `ms`. */
-export async function within<T> (
+export async function withTimeout<T> (
   ms: number, promise: Promise<T>, message = `it took more than ${ms} ms`
 ): Promise<T> {
   let timer: NodeJS.Timeout | undefined

@@ -262,7 +262,7 @@ void t.test('joins once when the connection is replaced during a backoff', async
   t.equal(sim.socket.sent.length, 1)
 })
 
-void t.test('is neither refused nor evicted by a full queue', async (t) => {
+void t.test('is neither rejected nor evicted by a full queue', async (t) => {
   const sim = new Simulation(t, { queue: { maxMessages: 1, policy: 'drop-oldest' } })
   sim.client.send({ text: 'evicted' })
   join(sim.client, { event: 'open', text: 'join' })

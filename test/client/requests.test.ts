@@ -38,7 +38,7 @@ void t.test('generates a unique ref in place of a missing, null or empty one', a
   t.equal(new Set(refs).size, 3)
 })
 
-void t.test('refuses a ref while another request has it', async (t) => {
+void t.test('rejects a ref while another request has it', async (t) => {
   const server = await startScripted(t)
   const client = connect(t, server.url)
   const first = client.request({ event: 'ask', ref: 1 })

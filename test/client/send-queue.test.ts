@@ -70,7 +70,7 @@ void t.test('rejects a request that is evicted', async (t) => {
   await t.rejects(evicted, { code: 'dropped', sent: false })
 })
 
-void t.test('refuses messages while the socket buffers more than maxBufferedBytes', async (t) => {
+void t.test('rejects messages while the socket buffers more than maxBufferedBytes', async (t) => {
   const { client, socket } = await simulate(t, { maxBufferedBytes: 1000 })
   socket.bufferedAmount = 1000
   t.equal(client.send({}), 'sent')
@@ -98,7 +98,7 @@ void t.test('reports queued messages to onDrop when the client is closed', async
   t.strictSame(reported, ['a', 'b'])
 })
 
-void t.test('refuses messages after the client is closed', async (t) => {
+void t.test('rejects messages after the client is closed', async (t) => {
   const { client } = await simulate(t, { onDrop: () => t.fail('it was never queued') })
   client.close()
   t.equal(client.send({}), 'refused')

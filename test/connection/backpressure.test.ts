@@ -103,7 +103,7 @@ void t.test('ws.pause() and a full mailbox pause reading independently', async (
   }
 })
 
-void t.test('infos beyond maxMailboxInfos close with 1013, or are dropped', async (t) => {
+void t.test('infos above maxMailboxInfos close with 1013, or are dropped', async (t) => {
   const reasons: unknown[] = []
   const handled: Record<string, unknown[]> = { close: [], drop: [] }
   const server = await startServer(t, (app) => {

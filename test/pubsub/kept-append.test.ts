@@ -39,7 +39,7 @@ async function startDuringOutage (t: Teardown) {
   return { ...started, network }
 }
 
-void t.test('append keeps waiting on a topic where broadcast has given up', async (t) => {
+void t.test('append keeps waiting on a topic where broadcast has timed out', async (t) => {
   const { node, clock, network, append } = await startDuringOutage(t)
   void node.sayOnce(0)
   await clock.advance(2_100)

@@ -1,4 +1,4 @@
-import { within } from '../../server/with-timeout.ts'
+import { withTimeout } from '../../server/with-timeout.ts'
 import { BrokerProbe } from '../shared/broker-probe.ts'
 import { Batcher } from './batcher.ts'
 import { PostgresConnection, type PoolWithClient, type Query } from './connection.ts'
@@ -62,7 +62,7 @@ export class Session {
   async open (): Promise<void> {
     try {
       const message = `PostgreSQL has not accepted the connection within ${OPEN_TIMEOUT_MS} ms`
-      const primary = await within(OPEN_TIMEOUT_MS, this.#handshake(), message)
+      const primary = await withTimeout(OPEN_TIMEOUT_MS, this.#handshake(), message)
       if (!this.signal.aborted) this.#options.onOpen(this, primary)
     } catch (error) {
       this.#fail(error)

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import { within } from '../../server/with-timeout.ts'
+import { withTimeout } from '../../server/with-timeout.ts'
 import type { PostgresConnection, Query } from './connection.ts'
 import { describeGrants, isPrivilegeError } from './explain-error.ts'
 import { buildSchemaSql, quoteIdentifier } from './schema.ts'
@@ -40,7 +40,7 @@ export async function checkNotifications (
     `SELECT set_config('lock_timeout', '${LOCK_TIMEOUT_MS}', true), pg_notify($1, '')`, echoChannel
   )
   try {
-    await within(ECHO_TIMEOUT_MS, echo, 'notifications do not arrive, as with PgBouncer in ' +
+    await withTimeout(ECHO_TIMEOUT_MS, echo, 'notifications do not arrive, as with PgBouncer in ' +
       'transaction mode: give postgresEngine a pool that connects directly to the database, or ' +
       'to a pooler in session mode')
   } finally {

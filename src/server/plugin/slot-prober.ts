@@ -55,5 +55,5 @@ function insert (group: Connection[], connection: Connection): void {
 }
 
 function silentSince ({ liveness, openedAt }: Connection): number {
-  return Math.max(liveness.heardAt, openedAt)
+  return Math.max(liveness.lastSeenAt, openedAt)
 }

@@ -43,7 +43,7 @@ export function unmaskRest (bytes: Buffer, start: number, from: number, to: numb
   unmask(bytes, at, to, keyAt)
 }
 
-/** Returns the bitwise OR of seenBits unmasked bytes. */
+/** Returns the bitwise OR of all unmasked bytes. */
 function unmaskBytes (bytes: Buffer, from: number, to: number, keyAt: number): number {
   const a = bytes[keyAt] as number
   const b = bytes[keyAt + 1] as number
@@ -63,7 +63,7 @@ function unmaskBytes (bytes: Buffer, from: number, to: number, keyAt: number): n
   return seenBits
 }
 
-/** Returns the bitwise OR of seenBits unmasked words. */
+/** Returns the bitwise OR of all unmasked words. */
 function unmaskWords (words: Int32Array, mask: number): number {
   let seenBits = 0
   for (let i = 0; i < words.length; i++) seenBits |= (words[i] = (words[i] as number) ^ mask)

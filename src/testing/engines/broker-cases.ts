@@ -123,10 +123,11 @@ export const brokerCases: readonly EngineCase[] = [
         const published = Promise.allSettled([publisher.engine.publish('silent', encode([1]))])
         try {
           for (const node of nodes) await node.until(() => node.turns.length > 1, 'down')
-          assert.ok(Math.max(...noticedMs) <= DETECTION_MS, `told after ${noticedMs.join(', ')} ms`)
+          const detected = `detected after ${noticedMs.join(', ')} ms`
+          assert.ok(Math.max(...noticedMs) <= DETECTION_MS, detected)
           for (const { silentMs: [ms = 0] } of nodes) {
-            const words = `silent for ${ms} ms, told after ${noticedMs.join(', ')} ms`
-            assert.ok(ms >= Math.min(...noticedMs) - TOLERANCE_MS, words)
+            const details = `silent for ${ms} ms, ${detected}`
+            assert.ok(ms >= Math.min(...noticedMs) - TOLERANCE_MS, details)
           }
           assert.equal((await withDeadline('publish', published))[0]?.status, 'rejected')
         } finally {

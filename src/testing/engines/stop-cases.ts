@@ -30,7 +30,7 @@ export const stopCases: readonly EngineCase[] = [
       ])
       await subscriber.stop()
       const callsAtStop = [subscriber.received.length, subscriber.turns.length]
-      await withDeadline('what was under way', calls)
+      await withDeadline('the calls in flight', calls)
       await Promise.all(noise)
       await publisher.publish('stopped', -1)
       await witness.until(() => witness.numbers.includes(-1), 'the last publication')
@@ -68,7 +68,7 @@ export const stopCases: readonly EngineCase[] = [
           await harness.freezeBroker?.()
           const calls = callAll(node)
           await node.stop()
-          await withDeadline('what was under way', calls)
+          await withDeadline('the calls in flight', calls)
         })
       } finally {
         await harness.thawBroker?.()

@@ -90,7 +90,7 @@ export class Request implements RunningRequest {
     return frame
   }
 
-  /** Logs and counts a server error, and returns what the client is told. */
+  /** Logs and counts a server error, and returns the error to send to the client. */
   #report (error: unknown, callback: string): ReplyProblem {
     // An outage or a revocation is not the handler's fault, whatever it has thrown in response.
     const failure = this.#scope instanceof Join ? this.#scope.failure : undefined

@@ -12,7 +12,7 @@ import {
 } from '../../errors.ts'
 import type { AppendOptions } from '../../handler/topic-context.ts'
 import type { Followed, KeptTopic } from '../../handler/topic.ts'
-import { within } from '../../with-timeout.ts'
+import { withTimeout } from '../../with-timeout.ts'
 import { Membership, type MembershipOwner } from '../membership.ts'
 import type { Cursor } from '../route-context.ts'
 import { Holdings } from './holdings.ts'
@@ -246,7 +246,7 @@ export class ScopedMembership extends Membership<ScopedMembershipOwner> {
     const join = this.#current
     const ready = super.subscriptionReady(topic)
     if (join.type !== 'join') return ready
-    return within(READY_TIMEOUT_MS, ready).catch(() => {
+    return withTimeout(READY_TIMEOUT_MS, ready).catch(() => {
       // A callback that has returned without waiting blocks nothing.
       if (join !== this.#current) return ready
       join.failure ??= new FST_WEBSOCK_UNCONFIRMED('the subscription', topic)

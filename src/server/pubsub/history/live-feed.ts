@@ -1,5 +1,5 @@
 import type { LogPage } from '../../engine.ts'
-import { within } from '../../with-timeout.ts'
+import { withTimeout } from '../../with-timeout.ts'
 import { senderOf } from '../broker/envelope.ts'
 import { Feed } from './feed.ts'
 
@@ -12,7 +12,7 @@ const SUBSCRIBE_TIMEOUT_MS = 1_000
  */
 export class LiveFeed<Prepared> extends Feed<Prepared> {
   #stopWaiting = (): void => {}
-  readonly #subscribedOrLate = within(SUBSCRIBE_TIMEOUT_MS, new Promise<void>((resolve) => {
+  readonly #subscribedOrLate = withTimeout(SUBSCRIBE_TIMEOUT_MS, new Promise<void>((resolve) => {
     this.#stopWaiting = resolve
   })).catch(() => {})
 

@@ -77,7 +77,7 @@ export class TopicQueue {
     })
   }
 
-  /** Resolves with the id of a queued message, or with undefined if it is given up. */
+  /** Resolves with the id of a queued message, or with undefined if it is dropped. */
   waitForOutcome (message: PendingAppend): Promise<string | undefined> {
     return new Promise((resolve) => {
       message.appends = [...message.appends ?? [], resolve]

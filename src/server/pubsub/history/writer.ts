@@ -31,5 +31,5 @@ export interface Writer<Entry extends OutgoingEntry> {
   stop (): Promise<void>
 }
 
-/** Counts and logs messages that a writer has given up. `reason` ends the log message. */
+/** Counts and logs messages that a writer has dropped. `reason` ends the log message. */
 export type OnLost = (count: number, reason: string) => void
