@@ -17,8 +17,8 @@ export interface AppendOptions {
   /**
    * An idempotency key, usually `[user, ref]`. It is required because clients retry: a second
    * message with the same id is neither stored nor sent. It is a string, a number, or an array of
-   * them, with at most 128 characters in total. If any part is undefined or null, or the last part
-   * is empty, the message is not deduplicated.
+   * them, with at most 128 characters in total. If any part is undefined, or the last part is null
+   * or empty, the message is not deduplicated.
    */
   readonly id: IdPart | readonly IdPart[]
 }
