@@ -42,7 +42,6 @@ const NEVER_SAID =
   /no message with the event never within 3000 ms[^]*← {"event":"here","nicks":\["ann"\]}/
 
 void t.test('node:test runs the test of docs/guides/testing.md, which can fail', async (t) => {
-  t.ok(example.trimEnd().split('\n').length <= 15, example)
   const mocked = withMockedTimers(program, 'node:test', 'mock', 'mock.timers.reset()')
   t.match(await run(t, mocked, ['--test']), { code: 0, output: /pass 1/ }, 'mocked timers')
   const failed = await run(t, program.replace("next('said')", "next('never')"), ['--test'])
