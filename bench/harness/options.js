@@ -33,7 +33,7 @@ const SHORT = {
   ...FULL,
   launches: 3,
   rounds: 2,
-  firstSliceMs: 800,
+  firstSliceMs: 900,
   warmMs: 30,
   sliceMs: 200,
   quietSliceMs: 300,

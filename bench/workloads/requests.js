@@ -21,6 +21,8 @@ module.exports = {
           rows: REQUEST_ROWS,
           connections: CONNECTIONS,
           isCpu: true,
+          // These servers run more code than an echo, and take longer to reach a steady speed.
+          warmUpMs: 2 * context.mode.firstSliceMs,
           ask: ({ server }) => ['requests', { protocol: server, inFlight }]
         })
       }

@@ -40,7 +40,7 @@ const JSON_ROWS = [
   ])
 ]
 
-/** All validate the request and the response, except that TypeBox only serializes the response. */
+/** The zod rows validate request and response. TypeBox serializes the response instead. */
 const REQUEST_ROWS = [
   ...rowsFor('requests', [
     { ...OURS, name: 'ours, zod' },
