@@ -66,7 +66,7 @@ void t.test('vitest runs the test of docs/guides/testing.md, which can fail', as
 
 /** Adds the mocks of the page's table to the test, and an injection, which needs setImmediate. */
 function withMockedTimers (source: string, runner: string, mock: string, reset: string): string {
-  const [, enable = ''] = new RegExp(`\\| ${runner}[ \\d]* \\| \`(.+?)\``).exec(PAGE) ?? []
+  const [, enable = ''] = new RegExp(`\\| ${runner}[ \\d]* \\| \`(.+?)\``, 'i').exec(PAGE) ?? []
   const mocked = source.replace('{ test }', `{ test, ${mock} }`)
     .replace('() => app.close()', `() => { ${reset}; return app.close() }`)
     .replace('const ann =', `${enable}
