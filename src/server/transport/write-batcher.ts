@@ -138,7 +138,7 @@ export class WriteBatcher implements TickTask {
   /**
    * Writes a frame that does not fit in a batch. `length` is the size of the payload in bytes.
    *
-   * The payload must be mustCopy first: a socket keeps a reference to whatever the kernel does not
+   * The payload must be copied first: a socket keeps a reference to whatever the kernel does not
    * accept immediately, and that is only known after the write.
    */
   #writeLarge (
@@ -155,7 +155,7 @@ export class WriteBatcher implements TickTask {
     if (wasSent && buffer.length <= MAX_SPARE_BYTES) this.#spare = buffer
   }
 
-  /** Removes and returns the spare buffer, if a frame of this length fills maxLength of it. */
+  /** Removes and returns the spare buffer, if a frame of this length fills most of it. */
   #takeSpare (frameLength: number): Buffer | undefined {
     const spare = this.#spare
     if (spare === undefined || spare.length < frameLength) return undefined
