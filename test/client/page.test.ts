@@ -129,12 +129,12 @@ void t.test(
         'window.sent.every((n) => window.received.includes(n))')
     }
     await untilStatus(page, 'open')
-    await server.say('many', 1, 2)
+    await server.emit('many', 1, 2)
     await untilReceived(2)
 
     proxy.blackHole()
     await page.context().setOffline(true)
-    await server.say('many', 3, 4)
+    await server.emit('many', 3, 4)
     await page.clock.runFor(60_000)
     await untilStatus(page, 'waiting')
     t.equal(proxy.connections, 1, 'no connection without a network')
@@ -142,7 +142,7 @@ void t.test(
     await untilReceived(4)
 
     proxy.blackHole()
-    await server.say('many', 5, 6)
+    await server.emit('many', 5, 6)
     // As if the computer slept: timers that are due run once.
     await page.clock.fastForward(8 * 3_600_000)
     await untilReceived(6)

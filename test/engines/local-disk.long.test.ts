@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
 import { join as pathOf } from 'node:path'
 import t, { type Test } from 'tap'
 import { createFolder } from '../helpers/brokers.ts'
-import { hear, join, room } from '../helpers/kept-rooms.ts'
+import { readNumbers, join, room } from '../helpers/kept-rooms.ts'
 import { until } from '../helpers/until.ts'
 import { Database, hasLogged, skipWithoutLocalLog, startNode } from './local-nodes.ts'
 
@@ -33,9 +33,9 @@ function fillDisk (t: Test, disk: string, freeBytes: number): () => void {
 async function startWithHistory (t: Test, disk: string) {
   const folder = mkdtempSync(pathOf(disk, 'chat-'))
   const [writer, reader] = [await startNode(t, folder), await startNode(t, folder)]
-  const [since] = await writer.say('many', 0)
+  const [since] = await writer.emit('many', 0)
   const numbers = Array.from({ length: 200 }, (_, i) => i + 1)
-  await writer.say('many', ...numbers)
+  await writer.emit('many', ...numbers)
   return { folder, writer, reader, since, numbers }
 }
 
@@ -47,14 +47,14 @@ function testFullDisk (disk: string): void {
 
     const text = 'x'.repeat(900_000)
     const large = writer.app.websock.broadcast(room('documents'), { event: 'said', n: 1, text })
-    t.notMatch(await writer.say('many', 201), ['not confirmed'], 'a small message still fits')
+    t.notMatch(await writer.emit('many', 201), ['not confirmed'], 'a small message still fits')
     await until(() => hasLogged(writer, /disk is full/), 'the error is logged')
     free()
 
-    t.strictSame(await hear(documents, 1), [1])
+    t.strictSame(await readNumbers(documents, 1), [1])
     await large
     const client = await join(t, reader, `/rooms/many?since=${since}`)
-    t.strictSame(await hear(client, 201), [...numbers, 201])
+    t.strictSame(await readNumbers(client, 201), [...numbers, 201])
     t.notOk(hasLogged(writer, /size limit/))
   })
 
@@ -68,10 +68,10 @@ function testFullDisk (disk: string): void {
       writer.app.websock.broadcast(room('many'), { event: 'said', n, text }))
     await until(() => hasLogged(writer, /disk is full/), 'the error is logged')
     const client = await join(t, reader, `/rooms/many?since=${since}`)
-    t.strictSame(await hear(client, 200), numbers)
+    t.strictSame(await readNumbers(client, 200), numbers)
     free()
 
-    t.strictSame(await hear(client, 100), later)
+    t.strictSame(await readNumbers(client, 100), later)
     await Promise.all(broadcasts)
     t.match(writer.app.websock.stats().kept, { held: 0, lost: 0 })
   })
@@ -93,7 +93,7 @@ function testUpgrade (disk: string): void {
 
     t.ok(statfsSync(disk).bavail > 0, 'other programs can still write')
     t.ok(hasLogged(node, /free twice the file's size, and restart/))
-    t.strictSame(await hear(await join(t, node, `/rooms/many?since=${since}`), 200), numbers)
+    t.strictSame(await readNumbers(await join(t, node, `/rooms/many?since=${since}`), 200), numbers)
   })
 }
 

@@ -4,7 +4,7 @@ import {
 import { join as pathOf } from 'node:path'
 import t from 'tap'
 import { createFolder } from '../helpers/brokers.ts'
-import { cut, hear, join, room } from '../helpers/kept-rooms.ts'
+import { cut, readNumbers, join, room } from '../helpers/kept-rooms.ts'
 import { until } from '../helpers/until.ts'
 import {
   Database, hasLogged, rewritingDatabase, skipWithoutLocalLog as skip, snapshotDatabase, startLog,
@@ -35,12 +35,13 @@ for (const [loss, lose] of Object.entries(LOSSES)) {
     const folder = createFolder(t)
     const [one, two] = [await startNode(t, folder), await startNode(t, folder)]
     const client = await join(t, one, '/rooms/a')
-    await one.say('a', ...Array(20).keys())
-    await hear(client, 20)
+    await one.emit('a', ...Array(20).keys())
+    await readNumbers(client, 20)
     await cut(client)
     lose(pathOf(folder, 'log.db'))
     const three = await startNode(t, folder)
-    await until(async () => !(await three.say('a', 20)).includes('not confirmed'), 'it is stored')
+    const isStored = async () => !(await three.emit('a', 20)).includes('not confirmed')
+    await until(isStored, 'it is stored')
     for (const node of [one, two, three]) {
       const again = await join(t, node, `/rooms/a?since=${client.joined.position}`)
       t.equal(again.joined.recovered, false)
@@ -54,17 +55,17 @@ for (const name of ['log.db-wal', 'log.db-shm']) {
   }, async (t) => {
     const folder = createFolder(t)
     const [one, two] = [await startNode(t, folder), await startNode(t, folder)]
-    const [position] = await one.say('a', 1)
-    await two.say('a', 2)
+    const [position] = await one.emit('a', 1)
+    await two.emit('a', 2)
 
     rmSync(pathOf(folder, name))
 
     await until(() => [one, two].every((node) => hasLogged(node, /was deleted or replaced/)))
     const client = await join(t, await startNode(t, folder), `/rooms/a?since=${position}`)
-    await one.say('a', 3)
-    await two.say('a', 4)
+    await one.emit('a', 3)
+    await two.emit('a', 4)
     t.equal(client.joined.recovered, true)
-    t.strictSame(await hear(client, 3), [2, 3, 4])
+    t.strictSame(await readNumbers(client, 3), [2, 3, 4])
   })
 }
 
@@ -72,17 +73,17 @@ void t.test('a restored backup resets positions but keeps later messages', { ski
   const folder = createFolder(t)
   const node = await startNode(t, folder)
   const client = await join(t, node, '/rooms/a')
-  const [position] = await node.say('a', 1)
+  const [position] = await node.emit('a', 1)
   const restore = snapshotDatabase(folder)
-  await node.say('a', 2)
+  await node.emit('a', 2)
 
   restore()
-  await node.say('a', 3)
+  await node.emit('a', 3)
 
   t.equal((await client.closed).code, 1012)
   const again = await join(t, node, `/rooms/a?since=${position}&last=10`)
   t.equal(again.joined.recovered, false)
-  t.strictSame(await hear(again, 2), [1, 3])
+  t.strictSame(await readNumbers(again, 2), [1, 3])
 })
 
 void t.test('the WAL shrinks after a long-running reader has finished', { skip }, async (t) => {
@@ -108,7 +109,7 @@ void t.test('a reboot drops the file of a named engine only', { skip }, async (t
   t.teardown(() => rmSync(named, { recursive: true, force: true }))
   for (const folder of [name, createFolder(t)]) {
     const before = await startNode(t, folder)
-    const [position] = await before.say('a', 1)
+    const [position] = await before.emit('a', 1)
     await before.app.close()
     utimesSync(pathOf(folder === name ? named : folder, 'log.db'), 1, 1)
     const client = await join(t, await startNode(t, folder), `/rooms/a?since=${position}`)
@@ -130,21 +131,22 @@ void t.test('a full file evicts the oldest messages, and logs it', { skip }, asy
   const node = await startNode(t, createFolder(t), smallDatabase())
   const quiet = await join(t, node, '/rooms/quiet')
   const busy = await join(t, node, '/rooms/many')
-  await node.say('quiet', 0)
+  await node.emit('quiet', 0)
   await cut(quiet)
   const numbers = [...Array(1_000).keys()]
-  for (let n = 0; n < 1_000; n += 100) await node.say('many', ...numbers.slice(n, n + 100))
-  t.strictSame(await hear(busy, 1_000), numbers)
+  for (let n = 0; n < 1_000; n += 100) await node.emit('many', ...numbers.slice(n, n + 100))
+  t.strictSame(await readNumbers(busy, 1_000), numbers)
   const since = `since=${quiet.joined.position}`
   t.equal((await join(t, node, `/rooms/quiet?${since}`)).joined.recovered, false)
-  t.strictSame(await hear(await join(t, node, '/rooms/many?last=100'), 100), numbers.slice(-100))
+  const latecomer = await join(t, node, '/rooms/many?last=100')
+  t.strictSame(await readNumbers(latecomer, 100), numbers.slice(-100))
   t.ok(hasLogged(node, /has reached its size limit/))
 })
 
 void t.test('a file that is full of empty topics evicts those first', { skip }, async (t) => {
   const folder = createFolder(t)
   const node = await startNode(t, folder, smallDatabase())
-  await node.say('many', 0)
+  await node.emit('many', 0)
   const other = new Database(pathOf(folder, 'log.db'))
   other.exec(`WITH RECURSIVE numbers (n) AS (SELECT 1 UNION SELECT n + 1 FROM numbers LIMIT 20000)
     INSERT INTO topics (name, newest, oldest, marks, ms, usedAt, dueAt)
@@ -154,7 +156,8 @@ void t.test('a file that is full of empty topics evicts those first', { skip }, 
   for (let n = 1; n < 100; n++) {
     await node.app.websock.broadcast(room('many'), { event: 'said', n, text })
   }
-  t.strictSame(await hear(await join(t, node, '/rooms/many?last=100'), 100), [...Array(100).keys()])
+  const latecomer = await join(t, node, '/rooms/many?last=100')
+  t.strictSame(await readNumbers(latecomer, 100), [...Array(100).keys()])
 })
 
 void t.test('messages wait while the file is read-only', { skip }, async (t) => {
@@ -164,12 +167,12 @@ void t.test('messages wait while the file is read-only', { skip }, async (t) => 
   const client = await join(t, other, '/rooms/a')
   const node = await startNode(t, folder, rewritingDatabase((sql) =>
     isReadOnly ? `${sql}; PRAGMA query_only = ON` : sql))
-  const broadcast = node.say('a', 1)
+  const broadcast = node.emit('a', 1)
   await until(() => node.logs.some(({ level }) => level === ERROR), 'the error is logged')
   t.match(node.logs.find(({ level }) => level === ERROR), { err: { message: /readonly/ } })
   t.equal(node.app.websock.ready(), true)
   isReadOnly = false
-  t.strictSame(await hear(client, 1), [1])
+  t.strictSame(await readNumbers(client, 1), [1])
   await broadcast
 })
 
@@ -183,8 +186,8 @@ void t.test('a file of a later format is left unchanged', { skip }, async (t) =>
   const node = await startNode(t, folder)
   t.match(node.logs, [{ level: ERROR, err: { message: /has format 2.* live only/ } }])
   const client = await join(t, node, '/rooms/a')
-  await node.say('a', 1)
-  t.strictSame(await hear(client, 1), [1])
+  await node.emit('a', 1)
+  t.strictSame(await readNumbers(client, 1), [1])
   await node.app.close()
   t.strictSame(readFileSync(path), before)
   t.strictSame(readdirSync(folder), ['log.db'])

@@ -6,7 +6,7 @@ import t from 'tap'
 import { localEngine } from '../../src/engines/local-engine.ts'
 import { createFolder } from '../helpers/brokers.ts'
 import { startEngine } from '../helpers/engines.ts'
-import { hear, join } from '../helpers/kept-rooms.ts'
+import { readNumbers, join } from '../helpers/kept-rooms.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { skipWithoutLocal, skipWithoutLocalLog as skip, startNode } from './local-nodes.ts'
 
@@ -36,7 +36,7 @@ void t.test('localEngine throws for an invalid name or path', {
 
 void t.test('a private folder is used directly', { skip }, async (t) => {
   const folder = createFolder(t)
-  await (await startNode(t, folder)).say('a', 1)
+  await (await startNode(t, folder)).emit('a', 1)
   const names = readdirSync(folder)
   t.ok(names.includes('log.db'))
   t.ok(names.some((name) => lstatSync(pathOf(folder, name)).isSocket()))
@@ -50,8 +50,8 @@ for (const mode of [0o755, 0o770, 0o777]) {
     chmodSync(folder, mode)
     const [one, two] = [await startNode(t, folder), await startNode(t, folder)]
     const client = await join(t, one, '/rooms/a')
-    await two.say('a', 1)
-    t.strictSame(await hear(client, 1), [1])
+    await two.emit('a', 1)
+    t.strictSame(await readNumbers(client, 1), [1])
     t.strictSame(readdirSync(folder), [USER_FOLDER])
     t.strictSame([modeOf(folder), modeOf(pathOf(folder, USER_FOLDER))], [mode, 0o700])
   })
@@ -77,13 +77,13 @@ for (const { before, after, used } of [
     const folder = createFolder(t)
     chmodSync(folder, before)
     const first = await startNode(t, folder)
-    const [position] = await first.say('a', 1, 2)
+    const [position] = await first.emit('a', 1, 2)
     await first.app.close()
 
     for (const path of [folder, pathOf(folder, used)]) chmodSync(path, after)
 
     const client = await join(t, await startNode(t, folder), `/rooms/a?since=${position}`)
-    t.strictSame(await hear(client, 1), [2])
+    t.strictSame(await readNumbers(client, 1), [2])
     t.equal(modeOf(pathOf(folder, used)), 0o700)
   })
 }
@@ -93,8 +93,8 @@ void t.test('an absolute path may be a symlink to the folder', { skip }, async (
   const link = pathOf(createFolder(t), 'link')
   symlinkSync(target, link)
   const client = await join(t, await startNode(t, link), '/rooms/a')
-  await (await startNode(t, target)).say('a', 1)
-  t.strictSame(await hear(client, 1), [1])
+  await (await startNode(t, target)).emit('a', 1)
+  t.strictSame(await readNumbers(client, 1), [1])
 })
 
 void t.test('the private subfolder may not be a symlink', {

@@ -6,8 +6,8 @@ import websock, { typed, type EngineLog } from '../../src/index.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { connect } from '../helpers/client.ts'
 import { startEngine } from '../helpers/engines.ts'
-import { hear, join, keep, room, send } from '../helpers/kept-rooms.ts'
-import { begin, sayInSql, startPostgresRooms } from '../helpers/postgres-rooms.ts'
+import { readNumbers, join, keep, room, send } from '../helpers/kept-rooms.ts'
+import { begin, broadcastInSql, startPostgresRooms } from '../helpers/postgres-rooms.ts'
 import { createDatabase, startPostgres } from '../helpers/postgres.ts'
 import { until } from '../helpers/until.ts'
 
@@ -39,13 +39,13 @@ void t.test('message history in PostgreSQL', { skip: skipWithout('postgres') }, 
   await t.test('clearHistory deletes stored and pending messages, but not their ids', async (t) => {
     const pool = await createDatabase(t, server)
     const node = await startPostgresRooms(t, pool, { pollMs: 60_000 })
-    const position = await node.sayOnce(1, 'stored')
-    await sayInSql(pool, 2, { id: 'pending' })
+    const position = await node.broadcastOnce(1, 'stored')
+    await broadcastInSql(pool, 2, { id: 'pending' })
 
     await node.app.websock.clearHistory(room('a'))
 
-    await node.sayOnce(1, 'stored')
-    await node.sayOnce(2, 'pending')
+    await node.broadcastOnce(1, 'stored')
+    await node.broadcastOnce(2, 'pending')
     t.strictSame(await countRows(pool, 'entries', 'pending'), [0, 0])
     t.equal((await join(t, node, `/rooms/a?since=${position}`)).joined.recovered, false)
   })
@@ -57,7 +57,7 @@ void t.test('message history in PostgreSQL', { skip: skipWithout('postgres') }, 
     void worker.websock.broadcast(room('a'), { event: 'said', n: 1 })
     await worker.close()
     const client = await join(t, await startPostgresRooms(t, pool), '/rooms/a?last=1')
-    t.strictSame(await hear(client, 1), [1])
+    t.strictSame(await readNumbers(client, 1), [1])
   })
 
   await t.test('delivers equal large messages of one batch intact', async (t) => {
@@ -128,7 +128,7 @@ void t.test('message history in PostgreSQL', { skip: skipWithout('postgres') }, 
   await t.test('deletes expired rows in the background, and an unused topic last', async (t) => {
     const pool = await createDatabase(t, server)
     const node = await startPostgresRooms(t, pool)
-    await node.sayOnce(1, 'id')
+    await node.broadcastOnce(1, 'id')
     await node.app.close()
     await advanceTime(pool, 3 * MINUTE_MS)
 

@@ -9,8 +9,8 @@ import { websockMetrics } from '../../src/metrics/index.ts'
 import { createFolder, startBroker } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { startEngine } from '../helpers/engines.ts'
-import { hear, join, type Heard } from '../helpers/kept-rooms.ts'
-import { begin, sayInSql, startPostgresRooms } from '../helpers/postgres-rooms.ts'
+import { readNumbers, join, type RoomMessage } from '../helpers/kept-rooms.ts'
+import { begin, broadcastInSql, startPostgresRooms } from '../helpers/postgres-rooms.ts'
 import {
   createPool, giveToServer, startPostgres, startStandby, userOfPostgres,
   type PostgresServer
@@ -34,7 +34,7 @@ void t.test('reports the backlog while the relay is blocked', { skip }, async (t
   const backlog = (): number | undefined => node.app.websock.stats().engine?.backlog
   const blocker = await begin(t, pool)
   await blocker.query('LOCK websock.entries')
-  for (const n of [1, 2, 3]) await sayInSql(pool, n)
+  for (const n of [1, 2, 3]) await broadcastInSql(pool, n)
 
   await until(() => backlog() === 3)
   t.match(await registry.metrics(), /^websocket_engine_backlog\{engine="postgres"\} 3$/m)
@@ -42,7 +42,7 @@ void t.test('reports the backlog while the relay is blocked', { skip }, async (t
   t.match(node.logs, [{ err: { message: /lock timeout: look in pg_stat_activity/ } }])
 
   await blocker.query('ROLLBACK')
-  t.strictSame(await hear(client, 3), [1, 2, 3])
+  t.strictSame(await readNumbers(client, 3), [1, 2, 3])
   await until(() => backlog() === 0)
 })
 
@@ -57,13 +57,13 @@ void t.test('names the remedy while commits stall, and stores once', { skip }, a
   await server.start()
   await until(() => node.app.websock.ready())
 
-  const sent = node.say('a', 1)
+  const sent = node.emit('a', 1)
 
   await until(() => node.logs.some(({ err }) => /synchronous standby/.test(err?.message ?? '')))
   await server.configure('synchronous_standby_names', '')
   await sent
-  await node.say('a', 2)
-  t.strictSame(await hear(client, 2), [1, 2])
+  await node.emit('a', 2)
+  t.strictSame(await readNumbers(client, 2), [1, 2])
 })
 
 void t.test('names the remedy for PgBouncer in transaction mode', withPgBouncer, async (t) => {
@@ -78,8 +78,8 @@ void t.test('works in session mode, with writers in transaction mode', withPgBou
   const server = await startPostgres(t)
   const node = await startPostgresRooms(t, await startPgBouncer(t, server, 'session'))
   const client = await join(t, node, '/rooms/a')
-  await sayInSql(await startPgBouncer(t, server, 'transaction'), 1)
-  t.strictSame(await hear(client, 1), [1])
+  await broadcastInSql(await startPgBouncer(t, server, 'transaction'), 1)
+  t.strictSame(await readNumbers(client, 1), [1])
 })
 
 void t.test('connects with the TLS settings and the password of the pool', { skip }, async (t) => {
@@ -88,8 +88,8 @@ void t.test('connects with the TLS settings and the password of the pool', { ski
   const pool = createPool(t, server.port, { ...login, ssl: { ca: HTTPS.cert } })
   const node = await startPostgresRooms(t, pool)
   const client = await join(t, node, '/rooms/a')
-  await sayInSql(pool, 1)
-  t.strictSame(await hear(client, 1), [1])
+  await broadcastInSql(pool, 1)
+  t.strictSame(await readNumbers(client, 1), [1])
   t.strictSame(await server.query(`SELECT ssl FROM pg_stat_ssl JOIN pg_stat_activity USING (pid)
     WHERE application_name = 'fastify-websock'`), [{ ssl: true }, { ssl: true }])
 
@@ -145,18 +145,18 @@ void t.test('recovers history, ids and pending messages from a dump', { skip }, 
   const [source, target] = await Promise.all([startPostgres(t), startPostgres(t)])
   const pool = createPool(t, source.port)
   const before = await startPostgresRooms(t, pool)
-  const position = await before.sayOnce(1, 'first')
-  await before.say('a', 2)
+  const position = await before.broadcastOnce(1, 'first')
+  await before.emit('a', 2)
   await before.app.close()
-  await sayInSql(pool, 3)
+  await broadcastInSql(pool, 3)
 
   await target.run('pg_restore', '--exit-on-error', await dump(t, source))
 
   const after = await startPostgresRooms(t, createPool(t, target.port))
   const client = await join(t, after, `/rooms/a?since=${position}`)
   t.equal(client.joined.recovered, true)
-  t.strictSame(await hear(client, 2), [2, 3])
-  t.equal(await after.sayOnce(1, 'first'), position)
+  t.strictSame(await readNumbers(client, 2), [2, 3])
+  t.equal(await after.broadcastOnce(1, 'first'), position)
 })
 
 void t.test('works on a restored schema-only dump', { skip }, async (t) => {
@@ -165,17 +165,17 @@ void t.test('works on a restored schema-only dump', { skip }, async (t) => {
   await (await startEngine(t, postgresEngine(pool))).stop()
   await server.run('pg_restore', '--clean', await dump(t, server, '--schema-only'))
   const client = await join(t, await startPostgresRooms(t, pool), '/rooms/a')
-  await sayInSql(pool, 1)
-  t.strictSame(await hear(client, 1), [1])
+  await broadcastInSql(pool, 1)
+  t.strictSame(await readNumbers(client, 1), [1])
 })
 
 void t.test('notifies followers when an older dump is restored under them', { skip }, async (t) => {
   const server = await startPostgres(t)
   const node = await startPostgresRooms(t, createPool(t, server.port))
-  const [dumped] = await node.say('a', 1)
+  const [dumped] = await node.emit('a', 1)
   const file = await dump(t, server)
   const client = await join(t, node, '/rooms/a')
-  const [lost] = await node.say('a', 2)
+  const [lost] = await node.emit('a', 2)
 
   await server.run('pg_restore', '--clean', '--single-transaction', file)
 
@@ -194,12 +194,12 @@ void t.test('reinstalls a schema that was dropped', { skip }, async (t) => {
 
 void t.test('recovers clients after a failover that lost nothing', { skip }, async (t) => {
   const { node, replicate, failOver } = await startReplicated(t)
-  const [position] = await node.say('a', 1, 2)
+  const [position] = await node.emit('a', 1, 2)
   await failOver(await replicate())
-  await node.say('a', 3)
+  await node.emit('a', 3)
   const client = await join(t, node, `/rooms/a?since=${position}`)
   t.equal(client.joined.recovered, true)
-  t.strictSame(await hear(client, 2), [2, 3])
+  t.strictSame(await readNumbers(client, 2), [2, 3])
 })
 
 void t.test('after a failover that lost data, notifies clients and keeps new messages', {
@@ -207,19 +207,19 @@ void t.test('after a failover that lost data, notifies clients and keeps new mes
 }, async (t) => {
   const { node, replicate, failOver } = await startReplicated(t)
   const client = await join(t, node, '/rooms/a')
-  const [replicated] = await node.say('a', 1)
+  const [replicated] = await node.emit('a', 1)
   const standby = await replicate()
-  await node.say('a', 2)
-  await hear(client, 1)
-  const { position: lost } = await client.nextJson<Heard>()
+  await node.emit('a', 2)
+  await readNumbers(client, 1)
+  const { position: lost } = await client.nextJson<RoomMessage>()
 
   await failOver(standby)
-  await sayInSql(createPool(t, standby.port), 3)
+  await broadcastInSql(createPool(t, standby.port), 3)
   await until(async () => (await standby.query('TABLE websock.entries')).length === 2)
 
   t.equal((await client.closed).code, 1012)
   t.strictSame(await recoversFrom(t, node, replicated, lost), [false, false])
-  t.strictSame(await hear(await join(t, node, '/rooms/a?last=10'), 2), [1, 3])
+  t.strictSame(await readNumbers(await join(t, node, '/rooms/a?last=10'), 2), [1, 3])
 })
 
 /** Starts a node that reaches its primary through a proxy. */

@@ -4,8 +4,8 @@ import t, { type Test } from 'tap'
 import { postgresEngine, postgresSchema } from '../../src/engines/postgres-engine.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { startEngine } from '../helpers/engines.ts'
-import { hear, join } from '../helpers/kept-rooms.ts'
-import { sayInSql, startPostgresRooms } from '../helpers/postgres-rooms.ts'
+import { readNumbers, join } from '../helpers/kept-rooms.ts'
+import { broadcastInSql, startPostgresRooms } from '../helpers/postgres-rooms.ts'
 import { createDatabase, createPool, startPostgres } from '../helpers/postgres.ts'
 
 const GRANT_TO_ENGINE = `
@@ -55,15 +55,15 @@ void t.test('schema management', { skip: skipWithout('postgres') }, async (t) =>
     await pool.query(`CREATE FUNCTION public.unnest(uuid[]) RETURNS SETOF uuid
       LANGUAGE sql AS 'SELECT gen_random_uuid()'`)
     const node = await startPostgresRooms(t, pool)
-    await node.say('a', 1)
-    t.strictSame(await hear(await join(t, node, '/rooms/a?last=1'), 1), [1])
+    await node.emit('a', 1)
+    t.strictSame(await readNumbers(await join(t, node, '/rooms/a?last=1'), 1), [1])
   })
 
   await t.test('upgrades older functions, and keeps the history and the grants', async (t) => {
     const { owner, restricted } = await migrate(t)
     await owner.query(GRANT_TO_ENGINE)
     const before = await startPostgresRooms(t, restricted)
-    const [position] = await before.say('a', 1, 2)
+    const [position] = await before.emit('a', 1, 2)
     await before.app.close()
     await setVersion(owner, { format: 1, revision: 0 })
     await owner.query(`CREATE OR REPLACE FUNCTION websock.broadcast(encoded text) RETURNS boolean
@@ -71,8 +71,8 @@ void t.test('schema management', { skip: skipWithout('postgres') }, async (t) =>
 
     const after = await startPostgresRooms(t, owner)
 
-    await sayInSql(restricted, 3)
-    t.strictSame(await hear(await join(t, after, `/rooms/a?since=${position}`), 2), [2, 3])
+    await broadcastInSql(restricted, 3)
+    t.strictSame(await readNumbers(await join(t, after, `/rooms/a?since=${position}`), 2), [2, 3])
     t.strictSame(await readVersion(owner), { format: 1, revision: 1 })
   })
 
@@ -138,10 +138,10 @@ void t.test('schema management', { skip: skipWithout('postgres') }, async (t) =>
     const { owner, restricted } = await migrate(t)
     const client = await join(t, await startPostgresRooms(t, owner), '/rooms/a')
     await owner.query('GRANT USAGE ON SCHEMA websock TO restricted')
-    await t.rejects(sayInSql(restricted, 1), /permission denied for function broadcast/)
+    await t.rejects(broadcastInSql(restricted, 1), /permission denied for function broadcast/)
     await owner.query('GRANT EXECUTE ON FUNCTION websock.broadcast(text) TO restricted')
-    await sayInSql(restricted, 2)
-    t.strictSame(await hear(client, 1), [2])
+    await broadcastInSql(restricted, 2)
+    t.strictSame(await readNumbers(client, 1), [2])
     await t.rejects(restricted.query('TABLE websock.engine'), /permission denied for table/)
   })
 })

@@ -4,8 +4,8 @@ import t, { type Test } from 'tap'
 import { encodeBroadcast, postgresSchema } from '../../src/engines/postgres-engine.ts'
 import { topic } from '../../src/index.ts'
 import { skipWithout } from '../helpers/browser.ts'
-import { hear, join, keep, room, type Heard } from '../helpers/kept-rooms.ts'
-import { begin, sayInSql, startPostgresRooms } from '../helpers/postgres-rooms.ts'
+import { readNumbers, join, keep, room, type RoomMessage } from '../helpers/kept-rooms.ts'
+import { begin, broadcastInSql, startPostgresRooms } from '../helpers/postgres-rooms.ts'
 import { createDatabase, startPostgres } from '../helpers/postgres.ts'
 
 const MAX_MESSAGE_BYTES = 1024 * 1024 - 120
@@ -24,39 +24,39 @@ void t.test('broadcasts in transactions', { skip: skipWithout('postgres') }, asy
   await t.test('delivers a message when its transaction commits, and not before', async (t) => {
     const { pool, client } = await setUp(t)
     const transaction = await begin(t, pool)
-    await sayInSql(transaction, 1)
+    await broadcastInSql(transaction, 1)
     // This one passes the open transaction, although its row has the higher number.
-    await sayInSql(pool, 2)
-    t.strictSame(await hear(client, 1), [2])
+    await broadcastInSql(pool, 2)
+    t.strictSame(await readNumbers(client, 1), [2])
     await transaction.query('COMMIT')
-    t.strictSame(await hear(client, 1), [1])
+    t.strictSame(await readNumbers(client, 1), [1])
   })
 
   await t.test('delivers nothing that was rolled back, entirely or to a savepoint', async (t) => {
     const { pool, client } = await setUp(t)
     const transaction = await begin(t, pool)
-    await sayInSql(transaction, 1)
+    await broadcastInSql(transaction, 1)
     await transaction.query('ROLLBACK; BEGIN')
-    await sayInSql(transaction, 2)
+    await broadcastInSql(transaction, 2)
     await transaction.query('SAVEPOINT before_three')
-    await sayInSql(transaction, 3)
+    await broadcastInSql(transaction, 3)
     await transaction.query('ROLLBACK TO before_three')
-    await sayInSql(transaction, 4)
+    await broadcastInSql(transaction, 4)
     await transaction.query('COMMIT')
-    t.strictSame(await hear(client, 2), [2, 4])
+    t.strictSame(await readNumbers(client, 2), [2, 4])
   })
 
   await t.test('lets concurrent serializable transactions broadcast on one topic', async (t) => {
     const { pool, client } = await setUp(t)
     const first = await begin(t, pool, 'ISOLATION LEVEL SERIALIZABLE')
     const second = await begin(t, pool, 'ISOLATION LEVEL SERIALIZABLE')
-    await sayInSql(first, 1)
-    await sayInSql(second, 2)
+    await broadcastInSql(first, 1)
+    await broadcastInSql(second, 2)
     await first.query('COMMIT')
-    await hear(client, 1)
-    await sayInSql(second, 3)
+    await readNumbers(client, 1)
+    await broadcastInSql(second, 3)
     await second.query('COMMIT')
-    t.strictSame(await hear(client, 2), [2, 3])
+    t.strictSame(await readNumbers(client, 2), [2, 3])
   })
 
   await t.test('keeps the order of a transaction that is relayed in several batches', async (t) => {
@@ -66,35 +66,35 @@ void t.test('broadcasts in transactions', { skip: skipWithout('postgres') }, asy
     await pool.query(`
       SELECT websock.broadcast('room many', message, 1000, 60000)
       FROM generate_series(0, 899) AS n, jsonb_build_object('event', 'said', 'n', n) AS message`)
-    t.strictSame(await hear(client, 900), [...Array(900).keys()])
+    t.strictSame(await readNumbers(client, 900), [...Array(900).keys()])
   })
 
   await t.test('replays a message that was committed while no node was running', async (t) => {
     const { pool, node, client } = await setUp(t)
     await node.app.close()
-    await sayInSql(pool, 1)
+    await broadcastInSql(pool, 1)
     const restarted = await startPostgresRooms(t, pool)
     const returned = await join(t, restarted, `/rooms/a?since=${client.joined.position}`)
     t.equal(returned.joined.recovered, true)
-    t.strictSame(await hear(returned, 1), [1])
+    t.strictSame(await readNumbers(returned, 1), [1])
   })
 
   await t.test('deduplicates an id among a node, encodeBroadcast and plain SQL', async (t) => {
     const { pool, node, client } = await setUp(t)
     const id = 'zoë 😀 "\\\n\u0001'
-    await node.sayOnce(1, id)
-    await sayInSql(pool, 2, { id })
+    await node.broadcastOnce(1, id)
+    await broadcastInSql(pool, 2, { id })
     await sayInPlainSql(pool, { event: 'said', n: 3 }, id)
-    await sayInSql(pool, 4)
-    t.strictSame(await hear(client, 2), [1, 4])
+    await broadcastInSql(pool, 4)
+    t.strictSame(await readNumbers(client, 2), [1, 4])
   })
 
   await t.test('treats an empty id as no id, and warns about it in JavaScript', async (t) => {
     const { pool, client } = await setUp(t)
     const warned = once(process, 'warning')
     for (const n of [1, 2]) await sayInPlainSql(pool, { event: 'said', n }, '')
-    for (const n of [3, 4]) await sayInSql(pool, n, { id: '' })
-    t.strictSame(await hear(client, 4), [1, 2, 3, 4])
+    for (const n of [3, 4]) await broadcastInSql(pool, n, { id: '' })
+    t.strictSame(await readNumbers(client, 4), [1, 2, 3, 4])
     t.match(await warned, [{ message: /null or empty, so it is not deduplicated/ }])
   })
 
@@ -123,13 +123,13 @@ void t.test('broadcasts in transactions', { skip: skipWithout('postgres') }, asy
   await t.test('delivers a message from SQL of the maximum depth', async (t) => {
     const { pool, client } = await setUp(t)
     await sayInPlainSql(pool, nestedMessage(MAX_DEPTH))
-    t.strictSame(await hear(client, 1), [1])
+    t.strictSame(await readNumbers(client, 1), [1])
   })
 
   await t.test('overrides a position that a message from SQL contains', async (t) => {
     const { pool, node, client } = await setUp(t)
     await sayInPlainSql(pool, { event: 'said', n: 1, position: 'forged' })
-    const { position } = await client.nextJson<Heard>()
+    const { position } = await client.nextJson<RoomMessage>()
     t.equal(position, (await join(t, node, '/rooms/a')).joined.position)
   })
 
@@ -137,8 +137,8 @@ void t.test('broadcasts in transactions', { skip: skipWithout('postgres') }, asy
     const { pool, node, client } = await setUp(t)
     const valid = encodeBroadcast(room('a'), { event: 'said', n: 1 })
     await pool.query('SELECT websock.broadcast($1)', [valid.slice(0, -8)])
-    await sayInSql(pool, 2)
-    t.strictSame(await hear(client, 1), [2])
+    await broadcastInSql(pool, 2)
+    t.strictSame(await readNumbers(client, 1), [2])
     t.match(node.logs, [{ msg: /a kept message cannot be sent/ }])
   })
 
@@ -149,9 +149,9 @@ void t.test('broadcasts in transactions', { skip: skipWithout('postgres') }, asy
       t.teardown(() => types.setTypeParser(type, parser))
     }
     const { pool, node, client } = await setUp(t)
-    await node.say('a', 1)
-    await sayInSql(pool, 2)
-    t.strictSame(await hear(client, 2), [1, 2])
+    await node.emit('a', 1)
+    await broadcastInSql(pool, 2)
+    t.strictSame(await readNumbers(client, 2), [1, 2])
   })
 
   await t.test('rejects invalid arguments in SQL, and stores nothing', async (t) => {

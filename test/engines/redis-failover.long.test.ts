@@ -5,7 +5,7 @@ import { redisEngine } from '../../src/engines/redis-engine.ts'
 import { topic } from '../../src/index.ts'
 import { startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
-import { join, send, startRooms, type Heard, type Said } from '../helpers/kept-rooms.ts'
+import { join, send, startRooms, type RoomMessage, type Said } from '../helpers/kept-rooms.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { connectAdmin } from '../helpers/redis-clients.ts'
 import { until } from '../helpers/until.ts'
@@ -68,7 +68,7 @@ async function readHistory (t: Test, node: Node, end: number): Promise<number[]>
   const client = await join(t, node, '/feed')
   const numbers: number[] = []
   for (;;) {
-    const { n } = await client.nextJson<Heard>()
+    const { n } = await client.nextJson<RoomMessage>()
     if (n === end) return numbers
     numbers.push(n)
   }

@@ -1,7 +1,7 @@
 import Fastify from 'fastify'
 import t from 'tap'
 import websock from '../../src/index.ts'
-import { hear, join, room, startRooms } from '../helpers/kept-rooms.ts'
+import { readNumbers, join, room, startRooms } from '../helpers/kept-rooms.ts'
 import { until } from '../helpers/until.ts'
 import { ENGINE_KINDS } from './kinds.ts'
 
@@ -25,7 +25,7 @@ for (const { name, skip, start } of ENGINE_KINDS) {
     void worker.websock.broadcast(room('a'), { event: 'said', n: 1 })
     await worker.close()
 
-    t.strictSame(await hear(client, 1), [1])
+    t.strictSame(await readNumbers(client, 1), [1])
     await until(() => infos.length > 0, 'the publication arrives')
     t.strictSame(infos, ['hello'])
   })

@@ -22,10 +22,10 @@ async function meet (t: Test, on: NetworkKind): Promise<void> {
   const [seenFirst, seenLast] = [await watchGames(t, first), await watchGames(t, last)]
 
   const a = new Gossiphaus(t, first.ws('/socket'), ann)
-  t.match(await a.hears('authenticate'), { status: 'success' })
+  t.match(await a.next('authenticate'), { status: 'success' })
   await seenLast('Ann', (known) => known !== undefined)
   const b = new Gossiphaus(t, last.ws('/socket'), bob, { user_agent: 'Haus 1.2.4' })
-  await b.hears('connected')
+  await b.next('connected')
   await seenFirst('Bob', (known) => known !== undefined)
   t.equal(await a.call('isAlive'), true)
 
@@ -35,12 +35,12 @@ async function meet (t: Test, on: NetworkKind): Promise<void> {
     await b.call('send', 'channels/send', { channel: 'lounge', name: 'Bo', message: 'hello' }),
     { status: 'success' }
   )
-  t.strictSame(await a.hears('channels/broadcast'), {
+  t.strictSame(await a.next('channels/broadcast'), {
     channel: 'lounge', game: 'Bob', name: 'Bo', message: 'hello'
   })
 
   t.match(await a.call('addPlayer', 'Al'), { status: 'success' })
-  t.match(await b.hears('players/sign-in'), { payload: { game: 'Ann', name: 'Al' } })
+  t.match(await b.next('players/sign-in'), { payload: { game: 'Ann', name: 'Al' } })
   t.match(await b.call('addPlayer', 'Bo'), { status: 'success' })
   await seenFirst('Bob', ({ players }) => players.includes('Bo'))
   await seenLast('Ann', ({ players }) => players.includes('Al'))
@@ -65,19 +65,19 @@ async function meet (t: Test, on: NetworkKind): Promise<void> {
     message: 'psst'
   }
   t.match(await a.call('send', 'tells/send', tell), { status: 'success' })
-  t.match(await b.hears('tells/receive'), {
+  t.match(await b.next('tells/receive'), {
     from_game: 'Ann', from_name: 'Al', to_name: 'Bo', message: 'psst'
   })
   await t.rejects(a.call('send', 'tells/send', { ...tell, to_name: 'Nobody' }), {
     message: 'receiving player offline'
   })
-  t.match(await a.hears('error'), 'receiving player offline')
+  t.match(await a.next('error'), 'receiving player offline')
 
   t.match(await a.call('removePlayer', 'Al'), { status: 'success' })
   await seenLast('Ann', ({ players }) => players.length === 0)
   // A client that answers no heartbeat is closed before the fourth.
   for (const client of [a, b]) {
-    for (let beat = 0; beat < 5; beat++) await client.hears('heartbeat')
+    for (let beat = 0; beat < 5; beat++) await client.next('heartbeat')
     t.equal(await client.call('isAlive'), true)
     t.strictSame(client.errors, [])
   }

@@ -19,7 +19,7 @@ export class Gossiphaus {
   }
 
   /** Resolves with the next message of this event, whatever its ref. */
-  async hears (event: string): Promise<any> {
+  async next (event: string): Promise<any> {
     const find = (): number => this.#events.findIndex((one) => one.event.split(':')[0] === event)
     await until(() => find() !== -1, event)
     return this.#events.splice(find(), 1)[0]?.message

@@ -11,7 +11,7 @@ import { until } from './until.ts'
 
 export interface Said { event: 'said', n: number, text?: string | undefined }
 export interface Joined { event: 'joined', recovered: boolean, position: string }
-export interface Heard { n: number, position: string }
+export interface RoomMessage { n: number, position: string }
 
 export const keep = { messages: 10, ms: 60_000 }
 export const room = (id: string) => topic<{ Message: Said }>(`room ${id}`, {
@@ -44,11 +44,11 @@ export async function startRooms (
     })
     routes(app)
   }, { websock })
-  const say = async (id: string, ...numbers: number[]) => Promise.all(numbers.map(async (n) =>
+  const emit = async (id: string, ...numbers: number[]) => Promise.all(numbers.map(async (n) =>
     await server.app.websock.broadcast(room(id), { event: 'said', n }) ?? 'not confirmed'))
-  const sayOnce = (n: number, id?: KeptOptions['id'], text?: string) =>
+  const broadcastOnce = (n: number, id?: KeptOptions['id'], text?: string) =>
     server.app.websock.broadcast(room('a'), { event: 'said', n, text }, { id })
-  return { ...server, say, sayOnce }
+  return { ...server, emit, broadcastOnce }
 }
 
 type Rooms = Awaited<ReturnType<typeof startRooms>>
@@ -82,9 +82,9 @@ export async function join (
   return Object.assign(client, { joined: await client.nextJson<Joined>() })
 }
 
-export async function hear (client: Client, count: number): Promise<number[]> {
+export async function readNumbers (client: Client, count: number): Promise<number[]> {
   const numbers: number[] = []
-  while (numbers.length < count) numbers.push((await client.nextJson<Heard>()).n)
+  while (numbers.length < count) numbers.push((await client.nextJson<RoomMessage>()).n)
   return numbers
 }
 

@@ -24,7 +24,7 @@ export async function begin (t: Teardown, pool: Pool, isolation = ''): Promise<P
 }
 
 /** Broadcasts a number to the room `a` through SQL: in the client's transaction, or in its own. */
-export async function sayInSql (
+export async function broadcastInSql (
   database: Pool | PoolClient, n: number, options?: EncodeBroadcastOptions
 ): Promise<void> {
   const encoded = encodeBroadcast(room('a'), { event: 'said', n }, options)

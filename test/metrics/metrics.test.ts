@@ -57,7 +57,7 @@ void t.test('exposes recovery results and the size of the history', async (t) =>
   const server = await startRooms(t, {}, (app) => {
     void app.register(websockMetrics, { registry })
   })
-  const [first, last] = await server.say('a', ...Array.from({ length: 11 }, (_, n) => n + 1))
+  const [first, last] = await server.emit('a', ...Array.from({ length: 11 }, (_, n) => n + 1))
   for (const since of [last, last, '', `${first?.slice(0, 7)}unknown`]) {
     await join(t, server, `/rooms/a?since=${since}`)
   }

@@ -41,7 +41,7 @@ async function startDuringOutage (t: Teardown) {
 
 void t.test('append keeps waiting on a topic where broadcast has timed out', async (t) => {
   const { node, clock, network, append } = await startDuringOutage(t)
-  void node.sayOnce(0)
+  void node.broadcastOnce(0)
   await clock.advance(2_100)
   const client = await append()
   network.goUp()
@@ -50,8 +50,8 @@ void t.test('append keeps waiting on a topic where broadcast has timed out', asy
 
 void t.test('append rejects if the buffer is full, without waiting', async (t) => {
   const { node, append, stats } = await startDuringOutage(t)
-  for (const n of countUp(16)) void node.sayOnce(n, undefined, 'x'.repeat(1_000_000))
-  while (stats().lost === 0) void node.sayOnce(0)
+  for (const n of countUp(16)) void node.broadcastOnce(n, undefined, 'x'.repeat(1_000_000))
+  while (stats().lost === 0) void node.broadcastOnce(0)
   t.strictSame(await (await append()).closed, BROKER_AWAY)
   t.equal(stats().lost, 2)
 })

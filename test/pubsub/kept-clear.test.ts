@@ -1,7 +1,7 @@
 import t from 'tap'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { ForgetfulLog } from '../helpers/forgetful-log.ts'
-import { hear, join, room, startRooms } from '../helpers/kept-rooms.ts'
+import { readNumbers, join, room, startRooms } from '../helpers/kept-rooms.ts'
 import type { Teardown } from '../helpers/server.ts'
 import {
   readHistory, SkippingClock, startMemoryNode, startNode, type Rooms
@@ -18,10 +18,10 @@ for (const [setup, start] of Object.entries(SETUPS)) {
   void t.test(`${setup}: clearHistory deletes the messages of one topic`, async (t) => {
     const node = await start(t)
     await join(t, node, '/rooms/a')
-    await node.say('a', 1, 2)
-    await node.say('b', 3)
+    await node.emit('a', 1, 2)
+    await node.emit('b', 3)
     await node.app.websock.clearHistory(room('a'))
-    await node.say('a', 4)
+    await node.emit('a', 4)
     t.strictSame(await readHistory(t, node, 'a'), [4])
     t.strictSame(await readHistory(t, node, 'b'), [3])
   })
@@ -29,7 +29,7 @@ for (const [setup, start] of Object.entries(SETUPS)) {
   void t.test(`${setup}: followers are closed and are not recovered`, async (t) => {
     const node = await start(t)
     const follower = await join(t, node, '/rooms/a')
-    const [newest] = await node.say('a', 1)
+    const [newest] = await node.emit('a', 1)
     await node.app.websock.clearHistory(room('a'))
     t.strictSame(await follower.closed, MESSAGES_MISSED)
     for (const since of [follower.joined.position, newest]) {
@@ -41,17 +41,17 @@ for (const [setup, start] of Object.entries(SETUPS)) {
     const node = await start(t)
     await node.app.websock.clearHistory(room('a'))
     const { position } = (await join(t, node, '/rooms/a')).joined
-    await node.say('a', 1)
+    await node.emit('a', 1)
     const client = await join(t, node, `/rooms/a?since=${position}`)
     t.equal(client.joined.recovered, true)
-    t.strictSame(await hear(client, 1), [1])
+    t.strictSame(await readNumbers(client, 1), [1])
   })
 
   void t.test(`${setup}: a retry does not restore a deleted message`, async (t) => {
     const node = await start(t)
-    const position = await node.sayOnce(1, 'same')
+    const position = await node.broadcastOnce(1, 'same')
     await node.app.websock.clearHistory(room('a'))
-    t.equal(await node.sayOnce(1, 'same'), position)
+    t.equal(await node.broadcastOnce(1, 'same'), position)
     t.strictSame(await readHistory(t, node), [])
   })
 }
@@ -60,7 +60,7 @@ void t.test('other nodes drop their caches and close their followers', async (t)
   const node = await startMemoryNode(t)
   const other = await startNode(t, node.network.createEngine())
   const follower = await join(t, other, '/rooms/a')
-  await other.say('a', 1)
+  await other.emit('a', 1)
   await node.app.websock.clearHistory(room('a'))
   t.strictSame(await follower.closed, MESSAGES_MISSED)
   t.strictSame(await readHistory(t, other), [])
@@ -71,7 +71,7 @@ void t.test('a node that was offline drops its cache when it reconnects', async 
   const otherEngine = node.network.createEngine()
   const other = await startNode(t, otherEngine)
   const follower = await join(t, other, '/rooms/a')
-  await other.say('a', 1)
+  await other.emit('a', 1)
   node.network.goDown(otherEngine)
   await node.app.websock.clearHistory(room('a'))
   node.network.goUp(otherEngine)
@@ -80,7 +80,7 @@ void t.test('a node that was offline drops its cache when it reconnects', async 
 
 void t.test('clearHistory rejects during an outage, and deletes nothing', async (t) => {
   const node = await startMemoryNode(t)
-  await node.say('a', 1)
+  await node.emit('a', 1)
   node.network.goDown()
   await t.rejects(node.app.websock.clearHistory(room('a')), {
     code: 'FST_WEBSOCK_UNCONFIRMED', statusCode: 503, cause: { code: 'FST_WEBSOCK_ENGINE_DOWN' }

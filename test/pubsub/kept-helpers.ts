@@ -1,6 +1,6 @@
 import type { Engine, EngineLog, WebsockOptions } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
-import { hear, join, startRooms } from '../helpers/kept-rooms.ts'
+import { readNumbers, join, startRooms } from '../helpers/kept-rooms.ts'
 import type { App, LogLine, Teardown, TestServer } from '../helpers/server.ts'
 import { turns, until } from '../helpers/until.ts'
 
@@ -35,7 +35,7 @@ export async function readHistory (t: Teardown, node: Rooms, id = 'a'): Promise<
   client.send({ n: 0 })
   const numbers: number[] = []
   for (;;) {
-    const [n] = await hear(client, 1)
+    const [n] = await readNumbers(client, 1)
     if (n === undefined) return numbers
     numbers.push(n)
   }

@@ -30,8 +30,8 @@ const EMPTY_IDS: readonly Id[] = [null, '', [null], [''], ['ann', null], ['ann',
 for (const [first, second] of SAME_IDS) {
   void t.test(`${JSON.stringify(second)} is a duplicate of ${JSON.stringify(first)}`, async (t) => {
     const node = await startRooms(t)
-    const position = await node.sayOnce(1, first)
-    t.equal(await node.sayOnce(2, second), position)
+    const position = await node.broadcastOnce(1, first)
+    t.equal(await node.broadcastOnce(2, second), position)
     t.strictSame(await readHistory(t, node), [1])
   })
 }
@@ -39,7 +39,7 @@ for (const [first, second] of SAME_IDS) {
 void t.test('different ids are different messages', async (t) => {
   const node = await startRooms(t)
   for (const [first, second] of DIFFERENT_IDS) {
-    t.not(await node.sayOnce(1, first), await node.sayOnce(2, second))
+    t.not(await node.broadcastOnce(1, first), await node.broadcastOnce(2, second))
   }
 })
 
@@ -53,14 +53,17 @@ void t.test('each topic has its own ids', async (t) => {
 
 void t.test('an id with an undefined part is no id, without a warning', async (t) => {
   const node = await startRooms(t)
-  t.not(await node.sayOnce(1, ['ann', undefined]), await node.sayOnce(2, ['ann', undefined]))
+  t.not(
+    await node.broadcastOnce(1, ['ann', undefined]),
+    await node.broadcastOnce(2, ['ann', undefined])
+  )
   t.strictSame(node.logs, [])
 })
 
 void t.test('a null or empty id is no id, with one warning', async (t) => {
   const node = await startRooms(t)
   for (const id of EMPTY_IDS) {
-    t.not(await node.sayOnce(1, id), await node.sayOnce(2, id), JSON.stringify(id))
+    t.not(await node.broadcastOnce(1, id), await node.broadcastOnce(2, id), JSON.stringify(id))
   }
   t.equal(logsMatching(node, /null or empty/).length, 1)
 })
@@ -69,7 +72,7 @@ void t.test('an invalid id throws', async (t) => {
   const node = await startRooms(t)
   const tooLong = 'x'.repeat(129)
   for (const id of [[], true, NaN, {}, ['a', ['b']], tooLong, ['x'.repeat(128), 'y']]) {
-    t.throws(() => node.sayOnce(1, id as never), {
+    t.throws(() => node.broadcastOnce(1, id as never), {
       code: 'FST_WEBSOCK_INVALID_OPTION', message: /128/
     })
   }
@@ -77,19 +80,19 @@ void t.test('an invalid id throws', async (t) => {
 
 void t.test('an id is remembered in a busy topic', async (t) => {
   const node = await startRooms(t)
-  const position = await node.sayOnce(1, 'first')
-  for (const n of countUp(5_000)) void node.sayOnce(n, n)
-  t.equal(await node.sayOnce(1, 'first'), position)
+  const position = await node.broadcastOnce(1, 'first')
+  for (const n of countUp(5_000)) void node.broadcastOnce(n, n)
+  t.equal(await node.broadcastOnce(1, 'first'), position)
 })
 
 void t.test('an id is remembered for two minutes, although keep.ms is shorter', async (t) => {
   const clock = new SkippingClock(t)
   const node = await startRooms(t)
-  const position = await node.sayOnce(1, 'first')
+  const position = await node.broadcastOnce(1, 'first')
   await clock.advance(110_000)
-  t.equal(await node.sayOnce(1, 'first'), position)
+  t.equal(await node.broadcastOnce(1, 'first'), position)
   await clock.advance(11_000)
-  t.not(await node.sayOnce(1, 'first'), position)
+  t.not(await node.broadcastOnce(1, 'first'), position)
 })
 
 const CONFIG = { name: 'k:a', key: 'key', field: 'position', messages: 10, ms: 3_600_000 }

@@ -3,7 +3,7 @@ import type { EngineLog } from '../../src/index.ts'
 import { countUp } from '../../src/testing/engines/node.ts'
 import { connect } from '../helpers/client.ts'
 import { ForgetfulLog } from '../helpers/forgetful-log.ts'
-import { hear, join, room, send, startRooms } from '../helpers/kept-rooms.ts'
+import { readNumbers, join, room, send, startRooms } from '../helpers/kept-rooms.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
 import { logsMatching, SkippingClock, startNode } from './kept-helpers.ts'
@@ -30,8 +30,8 @@ function startWithOutbox (t: Teardown): ReturnType<typeof start> {
 
 void t.test('reports lost entries after a reconnect, even if reads fail at first', async (t) => {
   const { log, node } = await start(t)
-  await node.say('a', 1, 2)
-  await node.say('b', 3)
+  await node.emit('a', 1, 2)
+  await node.emit('b', 3)
   log.network.goDown()
   log.entries.splice(1)
   log.failures = 2
@@ -44,7 +44,7 @@ void t.test('reports a loss with relink instead of lost, if the log has it', asy
   const { log, node } = await start(t)
   const relinked: string[] = []
   log.relink = async (_topic, id) => { relinked.push(id) }
-  await node.say('a', 1)
+  await node.emit('a', 1)
   log.network.goDown()
   log.entries = []
   log.network.goUp()
@@ -57,10 +57,10 @@ for (const isFollowed of [false, true]) {
   void t.test(`resets a topic ${kind} followers before it flushes the outbox`, async (t) => {
     const { log, node } = await startWithOutbox(t)
     if (isFollowed) await join(t, node, '/rooms/a')
-    await node.say('a', 1)
+    await node.emit('a', 1)
     log.network.goDown()
     log.entries = []
-    const buffered = node.sayOnce(2)
+    const buffered = node.broadcastOnce(2)
     const entriesAtReset: number[] = []
     log.lost = async () => { entriesAtReset.push(log.entries.length) }
     log.network.goUp()
@@ -74,35 +74,35 @@ void t.test('does not confirm a message that only a replaced master has stored',
   const { log, node, clock, stats } = await start(t)
   const follower = await join(t, node, '/rooms/a')
   log.drops = 'message'
-  const result = node.sayOnce(1)
+  const result = node.broadcastOnce(1)
   await clock.advance(1_100)
   t.equal(await result, undefined)
   t.strictSame(log.told, ['2'])
   t.equal(stats().unconfirmed, 1)
   log.drops = undefined
-  await node.say('a', 2)
-  t.strictSame(await hear(follower, 1), [2], 'the topic keeps working')
+  await node.emit('a', 2)
+  t.strictSame(await readNumbers(follower, 1), [2], 'the topic keeps working')
 })
 
 void t.test('retries a message that only a replaced master has stored', async (t) => {
   const { log, node, clock } = await startWithOutbox(t)
   const follower = await join(t, node, '/rooms/a')
   log.drops = 'message'
-  const results = node.say('a', 1, 2)
+  const results = node.emit('a', 1, 2)
   await clock.advance(1_050)
   log.drops = undefined
   t.notOk((await results).includes('not confirmed'))
-  t.strictSame(await hear(follower, 2), [1, 2])
+  t.strictSame(await readNumbers(follower, 2), [1, 2])
 })
 
 void t.test('confirms and delivers a message whose publication was lost', async (t) => {
   const { log, node, clock } = await start(t)
   const follower = await join(t, node, '/rooms/a')
   log.drops = 'publication'
-  const result = node.sayOnce(1)
+  const result = node.broadcastOnce(1)
   await clock.advance(1_100)
   t.match(await result, /\.2$/)
-  t.strictSame(await hear(follower, 1), [1])
+  t.strictSame(await readNumbers(follower, 1), [1])
   t.strictSame(log.told, [])
 })
 
@@ -110,9 +110,9 @@ void t.test('does not check the empty id of a duplicate after a reconnect', asyn
   const { log, node } = await startWithOutbox(t)
   const { appendOnce } = log
   log.appendOnce = async () => [{ id: '', isNew: false }]
-  await node.say('a', 1)
+  await node.emit('a', 1)
   Object.assign(log, { appendOnce })
-  await node.say('b', 2)
+  await node.emit('b', 2)
   log.entries = []
   log.network.goDown()
   log.network.goUp()
@@ -122,26 +122,26 @@ void t.test('does not check the empty id of a duplicate after a reconnect', asyn
 
 void t.test('without appendOnce, ids are deduplicated per process, with a warning', async (t) => {
   const { node } = await start(t)
-  const position = await node.sayOnce(1, 'same')
-  t.equal(await node.sayOnce(2, 'same'), position)
-  await node.sayOnce(3, 'other')
+  const position = await node.broadcastOnce(1, 'same')
+  t.equal(await node.broadcastOnce(2, 'same'), position)
+  await node.broadcastOnce(3, 'other')
   t.equal(logsMatching(node, /keeps no ids/).length, 1)
 })
 
 void t.test('without appendOnce, a message is not buffered, and its retry is stored', async (t) => {
   const { log, node, stats } = await start(t)
   log.network.goDown()
-  t.equal(await node.sayOnce(1, 'same'), undefined)
+  t.equal(await node.broadcastOnce(1, 'same'), undefined)
   t.match(stats(), { held: 0, unconfirmed: 1 })
   log.network.goUp()
-  t.type(await node.sayOnce(1, 'same'), 'string')
+  t.type(await node.broadcastOnce(1, 'same'), 'string')
 })
 
 void t.test('without appendOnce, a message that may be stored is not sent again', async (t) => {
   const { log, node } = await start(t)
   const appends = t.capture(log, 'append', async () => { throw new Error('timeout') })
-  t.equal(await node.sayOnce(1, 'same'), undefined)
-  t.equal(await node.sayOnce(1, 'same'), undefined)
+  t.equal(await node.broadcastOnce(1, 'same'), undefined)
+  t.equal(await node.broadcastOnce(1, 'same'), undefined)
   t.equal(appends().length, 1)
 })
 
@@ -151,12 +151,12 @@ void t.test('without appendOnce, a message above the limit is lost until retried
   const append = log.append.bind(log)
   log.append = (topic: string, bytes: Uint8Array) => opened.then(() => append(topic, bytes))
   const text = 'x'.repeat(1_000_000)
-  const results = countUp(17).map((n) => node.sayOnce(n, `${n}`, text))
+  const results = countUp(17).map((n) => node.broadcastOnce(n, `${n}`, text))
   t.equal(await results[16], undefined)
   t.equal(stats().lost, 1)
   open()
   await Promise.all(results)
-  t.type(await node.sayOnce(16, '16', text), 'string')
+  t.type(await node.broadcastOnce(16, '16', text), 'string')
   t.equal(log.entries.length, 17)
 })
 
@@ -166,7 +166,7 @@ void t.test('a tight retry loop does not starve the reconnect', async (t) => {
   setImmediate(() => log.network.goUp())
   let position: string | undefined
   for (let attempt = 0; attempt < 1_000 && position === undefined; attempt++) {
-    position = await node.sayOnce(1)
+    position = await node.broadcastOnce(1)
   }
   t.type(position, 'string')
 })

@@ -31,7 +31,7 @@ void t.test('the cache does not retain the chunks that an engine has read', asyn
     }
   }
   const node = await startNode(t, engine)
-  await node.say('many', ...countUp(500))
+  await node.emit('many', ...countUp(500))
   const retained = await retainedBy(async () => {
     await join(t, node, '/rooms/many?last=500')
     await turns()

@@ -9,7 +9,7 @@ import { broadcastUntil, describe, KEEP, TOLERANCE } from './kept-memory-helpers
 void t.test('a burst of 50,000 small broadcasts is stored completely', async (t) => {
   const node = await startMemoryNode(t)
   const text = 'x'.repeat(40)
-  for (const n of countUp(50_000)) void node.sayOnce(n, undefined, text)
+  for (const n of countUp(50_000)) void node.broadcastOnce(n, undefined, text)
   t.match(node.stats(), { held: 50_000, lost: 0 })
   await until(() => node.stats().held === 0, 'the flush')
   t.equal(node.stats().lost, 0)

@@ -2,7 +2,7 @@ import t from 'tap'
 import { topic, typed, type Engine, type EngineLog, type Keep } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { countUp } from '../../src/testing/engines/node.ts'
-import { hear, join, room, send, startRooms, type Said } from '../helpers/kept-rooms.ts'
+import { readNumbers, join, room, send, startRooms, type Said } from '../helpers/kept-rooms.ts'
 import type { App, Teardown } from '../helpers/server.ts'
 import { logsMatching, readHistory, SkippingClock, startNode } from './kept-helpers.ts'
 
@@ -32,7 +32,7 @@ for (const [name, createEngine] of Object.entries(ENGINES)) {
     const network = new MemoryNetwork({ log: true })
     const node = await startNode(t, createEngine(network))
     const early = await join(t, await startNode(t, createEngine(network)), '/rooms/a')
-    await node.say('a', 1)
+    await node.emit('a', 1)
     await clock.advance(40_000)
     const numbers = await readHistory(t, node)
     return { clock, node, numbers, positionBefore: early.joined.position }
@@ -82,7 +82,7 @@ void t.test('live delivery works with a keep.ms of 1', async (t) => {
   const follower = await join(t, node, '/custom?messages=1&ms=1')
   const brief = roomWith({ messages: 1, ms: 1 })
   await Promise.all([1, 2, 3].map((n) => node.app.websock.broadcast(brief, { event: 'said', n })))
-  t.strictSame(await hear(follower, 3), [1, 2, 3])
+  t.strictSame(await readNumbers(follower, 3), [1, 2, 3])
 })
 
 void t.test('a reduced keep.ms applies after a restart, even if the log ignores it', async (t) => {
@@ -112,14 +112,14 @@ void t.test('with two keep values, the larger limits apply to existing followers
   const node = await startRooms(t, {}, addCustomRoute)
   await join(t, node, '/custom?messages=2&ms=120000')
   // This uses 10 messages and 60 s.
-  await node.say('a', 1, 2, 3, 4)
+  await node.emit('a', 1, 2, 3, 4)
   await clock.advance(90_000)
   t.strictSame(await readHistory(t, node), [1, 2, 3, 4])
 })
 
 void t.test('two keep values for one topic log one warning', async (t) => {
   const node = await startRooms(t, {}, addCustomRoute)
-  await node.say('a', 1)
+  await node.emit('a', 1)
   for (const ms of [1_000, 2_000]) await join(t, node, `/custom?messages=500&ms=${ms}`)
   const warnings = logsMatching(node, /different `keep` values/)
   t.equal(warnings.length, 1)
@@ -127,8 +127,8 @@ void t.test('two keep values for one topic log one warning', async (t) => {
 })
 
 void t.test('a second keep with another field or invalid limits throws', async (t) => {
-  const { app: { websock }, say } = await startRooms(t)
-  await say('a', 1)
+  const { app: { websock }, emit } = await startRooms(t)
+  await emit('a', 1)
   const broadcastWith = (keep: Keep) => websock.broadcast(roomWith(keep), { event: 'said', n: 2 })
   t.throws(() => broadcastWith({ ...room('a').keep, field: 'cursor' }), {
     code: 'FST_WEBSOCK_KEPT_TOPIC', message: /"position" there and "cursor" here/

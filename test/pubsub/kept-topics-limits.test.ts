@@ -1,7 +1,9 @@
 import t from 'tap'
 import { topic, typed, type WebsockOptions } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'
-import { hear, join, send, startRooms, type Heard, type Said } from '../helpers/kept-rooms.ts'
+import {
+  readNumbers, join, send, startRooms, type RoomMessage, type Said
+} from '../helpers/kept-rooms.ts'
 import { startServer, type Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 
@@ -41,16 +43,16 @@ void t.test('a slow client receives every message, with bounded buffering', asyn
   slow.socket.pause()
   await server.broadcastMany()
   const all = Array.from({ length: MANY }, (_, n) => n + 1)
-  t.strictSame(await hear(fast, MANY), all)
+  t.strictSame(await readNumbers(fast, MANY), all)
   t.ok(server.buffered() < 65_536 + 2 * TEXT.length, `${server.buffered()} bytes are buffered`)
   // A replay of the whole history applies backpressure as well.
   const replay = await join(t, server, `/large?since=${fast.joined.position}`)
   replay.socket.pause()
   slow.socket.resume()
-  t.strictSame(await hear(slow, MANY), all)
+  t.strictSame(await readNumbers(slow, MANY), all)
   t.ok(server.buffered() < 65_536 + 2 * TEXT.length, `${server.buffered()} bytes are buffered`)
   replay.socket.resume()
-  t.strictSame(await hear(replay, MANY), all)
+  t.strictSame(await readNumbers(replay, MANY), all)
 })
 
 void t.test('a long replay yields the event loop', async (t) => {
@@ -85,7 +87,7 @@ void t.test('clients whose next message is gone are closed with 1012, in batches
   for (const { socket } of clients) socket.resume()
   const closed = await Promise.race(clients.map((client) => client.closed.then(() => client)))
   t.strictSame(await closed.closed, { code: 1012, reason: 'messages missed' })
-  const last = JSON.parse(String(closed.received.at(-1))) as Heard
+  const last = JSON.parse(String(closed.received.at(-1))) as RoomMessage
   t.equal(last.n, closed.received.length - 1, 'everything up to the last one has arrived')
   t.equal((await join(t, server, `/large?since=${last.position}`)).joined.recovered, false)
   const other = clients.find((client) => client !== closed)
@@ -95,12 +97,12 @@ void t.test('clients whose next message is gone are closed with 1012, in batches
 
 void t.test('above maxKeptBytes, the oldest messages of all topics are evicted', async (t) => {
   const server = await startRooms(t, { maxKeptBytes: 20_000 })
-  const [first] = await server.say('old', 1)
-  await server.say('old', 2)
-  for (let n = 1; n <= 100; n++) await server.say(`new ${n % 10}`, n)
+  const [first] = await server.emit('old', 1)
+  await server.emit('old', 2)
+  for (let n = 1; n <= 100; n++) await server.emit(`new ${n % 10}`, n)
   const { topics, messages, bytes } = server.app.websock.stats().kept
   t.ok(bytes <= 20_000 && bytes > 15_000, `${bytes} bytes`)
   t.ok(topics === 10 && messages > 20, `${messages} messages in ${topics} topics`)
   t.equal((await join(t, server, `/rooms/old?since=${first}`)).joined.recovered, false)
-  t.strictSame(await hear(await join(t, server, '/rooms/new 0?last=1'), 1), [100])
+  t.strictSame(await readNumbers(await join(t, server, '/rooms/new 0?last=1'), 1), [100])
 })

@@ -2,7 +2,7 @@ import type { Socket } from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
 import t from 'tap'
 import { connect } from '../helpers/client.ts'
-import { keep, room, startRooms, type Heard, type Joined } from '../helpers/kept-rooms.ts'
+import { keep, room, startRooms, type RoomMessage, type Joined } from '../helpers/kept-rooms.ts'
 import { FUZZ_SEED, pick, randomFrom, type Random } from '../helpers/random.ts'
 import type { Teardown, TestServer } from '../helpers/server.ts'
 
@@ -92,7 +92,7 @@ async function readToEnd (
       // With 0, the client disconnects before it has received its position.
       let left = random(id === 'large' ? 20 : 4) * random(10)
       for (; left > 0 && number < MESSAGES; left--) {
-        const message = await client.nextJson<Joined | Heard>()
+        const message = await client.nextJson<Joined | RoomMessage>()
         if ('recovered' in message) {
           const isFirst = position === ''
           const isKept = publisher.sent - number <= keep.messages

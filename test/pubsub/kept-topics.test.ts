@@ -4,7 +4,7 @@ import t from 'tap'
 import { topic, typed } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'
 import {
-  cut, hear, join, keep, room, send, startRooms, type Heard
+  cut, readNumbers, join, keep, room, send, startRooms, type RoomMessage
 } from '../helpers/kept-rooms.ts'
 import type { Teardown } from '../helpers/server.ts'
 import type { Rooms } from './kept-helpers.ts'
@@ -13,7 +13,7 @@ void t.test('a first visit is not recovered, and gets live messages with positio
   const server = await startRooms(t)
   const client = await join(t, server, '/rooms/a')
   t.equal(client.joined.recovered, false)
-  const [position = ''] = await server.say('a', 1)
+  const [position = ''] = await server.emit('a', 1)
   t.strictSame(await client.nextJson(), { event: 'said', n: 1, position })
   t.match(position, /^[\w.-]{1,64}$/)
 })
@@ -21,18 +21,18 @@ void t.test('a first visit is not recovered, and gets live messages with positio
 void t.test('the sender receives its own broadcast', async (t) => {
   const client = await join(t, await startRooms(t), '/rooms/a')
   client.send({ n: 1 })
-  t.strictSame(await hear(client, 1), [1])
+  t.strictSame(await readNumbers(client, 1), [1])
 })
 
 void t.test('replays missed messages after a reconnect, then sends live ones', async (t) => {
   const server = await startRooms(t)
-  const [position = ''] = await server.say('a', 1, 2, 3)
+  const [position = ''] = await server.emit('a', 1, 2, 3)
   const path = `/rooms/a?since=${position}`
   const tabs = [await join(t, server, path), await join(t, server, path)]
-  await server.say('a', 4)
+  await server.emit('a', 4)
   for (const tab of tabs) {
     t.strictSame(tab.joined, { event: 'joined', recovered: true, position })
-    t.strictSame(await hear(tab, 3), [2, 3, 4])
+    t.strictSame(await readNumbers(tab, 3), [2, 3, 4])
   }
 })
 
@@ -40,25 +40,25 @@ void t.test('recovers a client that disconnected before its first message', asyn
   const server = await startRooms(t)
   const first = await join(t, server, '/rooms/a')
   await cut(first)
-  await server.say('a', 1, 2)
+  await server.emit('a', 1, 2)
   const again = await join(t, server, `/rooms/a?since=${first.joined.position}`)
-  t.strictSame(await hear(again, 2), [1, 2])
+  t.strictSame(await readNumbers(again, 2), [1, 2])
 })
 
 /** Broadcasts 20 messages to a room that keeps 10, and returns the first one's position. */
 async function overflowHistory (server: Rooms): Promise<string> {
-  const [expired = ''] = await server.say('a', ...Array.from({ length: 20 }, (_, n) => n + 1))
+  const [expired = ''] = await server.emit('a', ...Array.from({ length: 20 }, (_, n) => n + 1))
   return expired
 }
 
 void t.test('a client with an unknown position gets the `last` newest messages', async (t) => {
   const server = await startRooms(t)
   const expired = await overflowHistory(server)
-  const [ofOtherTopic = ''] = await server.say('b', 1)
+  const [ofOtherTopic = ''] = await server.emit('b', 1)
   for (const since of ['', 'nonsense', `${expired.slice(0, 7)}x`, ofOtherTopic, expired]) {
     const client = await join(t, server, `/rooms/a?last=3&since=${since}`)
     t.equal(client.joined.recovered, false, since)
-    t.strictSame(await hear(client, 3), [18, 19, 20])
+    t.strictSame(await readNumbers(client, 3), [18, 19, 20])
   }
 })
 
@@ -68,7 +68,7 @@ void t.test('recovers a client that disconnected before the `last` messages', as
   const { position } = (await join(t, server, '/rooms/a?last=3')).joined
   const again = await join(t, server, `/rooms/a?since=${position}`)
   t.equal(again.joined.recovered, true)
-  t.strictSame(await hear(again, 3), [18, 19, 20])
+  t.strictSame(await readNumbers(again, 3), [18, 19, 20])
 })
 
 void t.test('counts recoveries, and logs failed ones with throttling', async (t) => {
@@ -99,7 +99,7 @@ async function startSteps (t: Teardown) {
       }
     }
   }))
-  const [since] = await server.say('a', 1, 2)
+  const [since] = await server.emit('a', 1, 2)
   return { server, since, client: await connect(t, server.url('/steps')) }
 }
 
@@ -107,18 +107,18 @@ void t.test('a second ws.follow replaces the first', async (t) => {
   const { server, since, client } = await startSteps(t)
   for (let call = 0; call < 2; call++) {
     t.match(await client.askJson({ since }), { event: 'joined', recovered: true })
-    t.strictSame(await hear(client, 1), [2])
+    t.strictSame(await readNumbers(client, 1), [2])
   }
-  await server.say('a', 3, 4)
-  t.strictSame(await hear(client, 2), [3, 4])
+  await server.emit('a', 3, 4)
+  t.strictSame(await readNumbers(client, 2), [3, 4])
 })
 
 void t.test('ws.unsubscribe stops following', async (t) => {
   const { server, since, client } = await startSteps(t)
   await client.askJson({ since })
-  await hear(client, 1)
+  await readNumbers(client, 1)
   t.strictSame(await client.askJson({}), { event: 'pong' })
-  await server.say('a', 3)
+  await server.emit('a', 3)
   t.strictSame(await client.askJson({}), { event: 'pong' })
   t.equal(server.app.websock.stats().kept.followers, 0)
 })
@@ -142,17 +142,17 @@ void t.test('a client that skipped a message is not recovered on another schema'
       })
     }
   })
-  const [one] = await server.say('a', 1)
+  const [one] = await server.emit('a', 1)
   await server.app.websock.broadcast(room('a'), { event: 'asked', n: 2 } as never)
-  await server.say('a', 3)
+  await server.emit('a', 3)
   const first = await join(t, server, `/old?since=${one}`)
   t.equal(first.joined.position, one)
-  let { position } = await first.nextJson<Heard>()
+  let { position } = await first.nextJson<RoomMessage>()
   for (const path of ['/old', '/same']) {
     const client = await join(t, server, `${path}?since=${position}`)
     t.strictSame(client.joined, { event: 'joined', recovered: true, position })
-    await server.say('a', 4)
-    position = (await client.nextJson<Heard>()).position
+    await server.emit('a', 4)
+    position = (await client.nextJson<RoomMessage>()).position
   }
   t.match(position, /^[\w.-]{1,64}$/)
   t.equal((await join(t, server, `/next?since=${position}`)).joined.recovered, false)

@@ -7,7 +7,7 @@ import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { countUp } from '../../src/testing/engines/node.ts'
 import { createFolder, startRedis } from '../helpers/brokers.ts'
 import { skipOnWindows, skipWithout } from '../helpers/browser.ts'
-import { hear, join, room } from '../helpers/kept-rooms.ts'
+import { readNumbers, join, room } from '../helpers/kept-rooms.ts'
 import { buildApp, type Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 import { logsMatching, readHistory, SkippingClock, startNode } from './kept-helpers.ts'
@@ -52,14 +52,14 @@ for (const [name, startBroker] of Object.entries(BROKERS)) {
     await t.test('if it awaits a kept broadcast without app.ready()', async (t) => {
       const { app } = await registerWorker(t, createEngine())
       t.type(await app.websock.broadcast(room('a'), { event: 'said', n: 1 }), 'string')
-      t.strictSame(await hear(follower, 1), [1])
+      t.strictSame(await readNumbers(follower, 1), [1])
     })
 
     await t.test('if it closes without awaiting its kept broadcasts', async (t) => {
       const { app } = await registerWorker(t, createEngine())
       for (const n of [2, 3]) void app.websock.broadcast(room('a'), { event: 'said', n })
       await app.close()
-      t.strictSame(await hear(follower, 2), [2, 3])
+      t.strictSame(await readNumbers(follower, 2), [2, 3])
     })
 
     for (const awaitsReady of [false, true]) {
@@ -81,7 +81,7 @@ for (const [name, startBroker] of Object.entries(BROKERS)) {
 void t.test('a worker can clear a history without app.ready()', async (t) => {
   const network = new MemoryNetwork({ log: true })
   const server = await startNode(t, network.createEngine())
-  await server.say('a', 1)
+  await server.emit('a', 1)
   const { app } = await registerWorker(t, network.createEngine())
   await app.websock.clearHistory(room('a'))
   t.strictSame(await readHistory(t, server), [])

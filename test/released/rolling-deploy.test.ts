@@ -12,7 +12,7 @@ import { snapshotRedis } from '../engines/logs.ts'
 import { createFolder, startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { connect } from '../helpers/client.ts'
-import { hear, type Joined } from '../helpers/kept-rooms.ts'
+import { readNumbers, type Joined } from '../helpers/kept-rooms.ts'
 import { connectAdmin } from '../helpers/redis-clients.ts'
 import { DATABASES } from '../helpers/sqlite.ts'
 import { until } from '../helpers/until.ts'
@@ -115,7 +115,7 @@ for (const { name, skip, start } of [
       const clients = [await before.follow(since), await after.follow(since)]
       await after.broadcast(3)
       await before.broadcast(4)
-      for (const client of clients) t.strictSame(await hear(client, 3), [2, 3, 4])
+      for (const client of clients) t.strictSame(await readNumbers(client, 3), [2, 3, 4])
       t.strictSame([...before.problems, ...after.problems], [])
     })
 
@@ -141,7 +141,7 @@ for (const { name, skip, start } of [
     const node = await startNode(t, NEW, createEngine)
     const follower = await old.follow()
     await old.broadcast(1)
-    await hear(follower, 1)
+    await readNumbers(follower, 1)
 
     await node.clearHistory()
 
@@ -150,7 +150,7 @@ for (const { name, skip, start } of [
     await old.broadcast(2)
     const again = await old.follow(follower.joined.position)
     t.equal(again.joined.recovered, false)
-    t.strictSame(await hear(again, 1), [2], 'a retry does not restore the message')
+    t.strictSame(await readNumbers(again, 1), [2], 'a retry does not restore the message')
   })
 }
 
@@ -173,5 +173,5 @@ void t.test('Redis: a 0.4.0 node does not delete a log that was relinked', {
   await until(() => follower.socket.readyState === follower.socket.CLOSED, 'the follower is closed')
   await (oldEngine.log as Websock.EngineLog).lost('k:room', lostId)
   await old.broadcast(3)
-  t.strictSame(await hear(await old.follow(), 2), [1, 3])
+  t.strictSame(await readNumbers(await old.follow(), 2), [1, 3])
 })
