@@ -46,7 +46,10 @@ app.get('/', {
   }
 })
 app.websock.subscribe('a', {})
-app.websock.broadcast('a', defineWebsocketRoute({ websocketHandler: {} }))
+app.websock.broadcast('a', defineWebsocketRoute({
+  schema: { websocket: { answer: typed<null>() } },
+  websocketHandler: {}
+}))
 `
 
 const entries = readEntries()
@@ -76,6 +79,13 @@ void t.test('hovering over the main names shows a description and an example', a
       t.not(ts.displayPartsToString(info?.documentation), '', `${name} has a description`)
       t.ok(info?.tags?.some((tag) => tag.name === 'example'), `${name} has an example`)
     }
+  }
+})
+
+void t.test('hovering over the keys of an inline schema shows a description', async (t) => {
+  for (const key of ['websocket', 'receive', 'send', 'replies', 'joins', 'answer']) {
+    const info = service.getQuickInfoAtPosition(SAMPLE_PATH, SAMPLE.indexOf(` ${key}:`) + 1)
+    t.not(ts.displayPartsToString(info?.documentation), '', key)
   }
 })
 
