@@ -23,6 +23,8 @@ export interface WireReply {
   readonly error?: ReplyProblem
 }
 
+const REPLY_ERROR = Symbol.for('fastify-websock.ReplyError')
+
 /**
  * The server replied to a request or a join with an error. The connection is still open.
  *
@@ -46,5 +48,11 @@ export class ReplyError extends Error implements ReplyProblem {
     super(problem.message)
     this.code = problem.code
     this.statusCode = problem.statusCode
+    Object.defineProperty(this, REPLY_ERROR, {})
+  }
+
+  /** Makes `instanceof` work across copies of this class: the ESM client bundles its own. */
+  static override [Symbol.hasInstance] (value: unknown): boolean {
+    return this === ReplyError ? REPLY_ERROR in Object(value) : super[Symbol.hasInstance](value)
   }
 }
