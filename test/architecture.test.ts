@@ -125,7 +125,7 @@ void t.test('no file except the entries only re-exports', async (t) => {
   t.strictSame(barrels.filter((file) => !entry.test(file)), [])
 })
 
-void t.test('a file has at most 400 lines, or 600 if it exports one class or function', async (t) => {
+void t.test('a file has at most 400 lines, or 600 with a single class or function', async (t) => {
   t.strictSame(files.filter((file) => isTooLong(read(file))), [])
 })
 

@@ -70,7 +70,8 @@ void t.test('throws for a message that JSON cannot represent, and sends nothing'
   circular['self'] = circular
   const bytes = new Uint8Array(2)
   const invalid = [
-    circular, undefined, bytes, bytes.buffer, new Blob(['x']), new Map([[1, 2]]), Promise.resolve({})
+    circular, undefined, bytes, bytes.buffer, new Blob(['x']), new Map([[1, 2]]),
+    Promise.resolve({})
   ]
   for (const status of ['connecting', 'open']) {
     t.equal(sim.status, status)

@@ -10,7 +10,7 @@ const MAX_GZIPPED_BYTES = 7 * 1024
 
 const wholeBytes = measure(BUNDLES['whole client'] as string)
 
-void t.test('the whole client, including join, is at most 7 KiB minified and gzipped', async (t) => {
+void t.test('the client, including join, is at most 7 KiB minified and gzipped', async (t) => {
   t.ok(wholeBytes > 1000 && wholeBytes <= MAX_GZIPPED_BYTES, `${wholeBytes} bytes`)
 })
 

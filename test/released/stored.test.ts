@@ -121,7 +121,9 @@ async function continueAll (
       }))
       const position = await server.app.websock.broadcast(topics[i]!, { event: 'new' })
       const added = { event: 'new', [field]: position }
-      for (const client of clients) t.strictSame(await next(client), added, 'no other message arrives')
+      for (const client of clients) {
+        t.strictSame(await next(client), added, 'no other message arrives')
+      }
       const late = await follow(t, server, i, positions.at(-1))
       t.match(await next(late), { event: 'joined', recovered: true })
       t.strictSame(await next(late), added, 'a new message continues the log')
