@@ -4,12 +4,9 @@ import { startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { forkEngines, redisHarness, runConformance } from '../helpers/engines.ts'
 import { connectAdmin, REDIS_CLIENTS } from '../helpers/redis-clients.ts'
-import { LONG } from '../helpers/scale.ts'
 import { snapshotRedis } from './logs.ts'
 
 const skip = skipWithout('redis-server')
-/** The variant that runs without `LONG`. */
-const QUICK = 'ioredis 6, sharded'
 
 // Each test has its own broker, and mostly waits.
 t.jobs = 4
@@ -17,7 +14,6 @@ t.jobs = 4
 for (const { name, create } of REDIS_CLIENTS) {
   for (const sharded of [false, true]) {
     const mode = sharded ? 'sharded' : 'plain'
-    if (!LONG && `${name}, ${mode}` !== QUICK) continue
     void t.test(`redisEngine conforms with ${name}, ${mode}`, { skip }, async (t) => {
       const broker = await startRedis(t)
       const client = create(broker.port)

@@ -9,7 +9,6 @@ import {
 } from '../helpers/kept-rooms.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { connectAdmin } from '../helpers/redis-clients.ts'
-import { LONG } from '../helpers/scale.ts'
 import { turns, until } from '../helpers/until.ts'
 import { SkippingClock } from './kept-helpers.ts'
 
@@ -151,7 +150,7 @@ void t.test('clients that reconnect together share a few reads', { skip }, async
     return Number(/cmdstat_eval:calls=(\d+)/.exec(stats)?.[1])
   }
   const before = await countReads()
-  const clients = await Promise.all(countUp(LONG ? 1_000 : 100).map(async (n) =>
+  const clients = await Promise.all(countUp(1_000).map(async (n) =>
     connect(t, one.url(`/rooms/many?since=${positions[n % 10]}`))))
   const replays = await Promise.all(clients.map(async (client) => {
     const { recovered } = await client.nextJson<Joined>()
