@@ -12,10 +12,16 @@ const { buildSync } = require('esbuild')
 const TIMEOUT_MS = 180_000
 const root = join(__dirname, '..')
 const CORE = [
-  'client/messages', 'client/reconnecting', 'client/sending', 'connection/ending',
-  'engines/local', 'engines/local-file', 'engines/local-folder', 'engines/local-log',
-  'engines/local-retention', 'example/restart', 'neighbours/plugins', 'neighbours/servers',
-  'packaging/packaging', 'plugin/shutdown',
+  'client/codecs', 'client/receiving', 'client/reconnecting', 'client/send-queue',
+  'connection/ending', 'connection/heartbeat',
+  'engines/local.long', 'engines/local-file', 'engines/local-folder', 'engines/local-log',
+  'engines/local-retention',
+  'example/restart.long',
+  'neighbours/plugins', 'neighbours/servers',
+  'packaging/packaging',
+  'plugin/shutdown',
+  'pubsub/kept-memory',
+  'transport/retained-memory',
   'upgrade/beside-other-routes', 'upgrade/handshake', 'upgrade/other-listeners',
   'upgrade/plain-http'
 ]
