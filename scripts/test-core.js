@@ -13,7 +13,7 @@ const TIMEOUT_MS = 180_000
 const root = join(__dirname, '..')
 const CORE = [
   'client/codecs', 'client/receiving', 'client/reconnecting', 'client/send-queue',
-  'connection/ending', 'connection/heartbeat',
+  'connection/ending', 'connection/timeout-warning',
   'engines/local.long', 'engines/local-file', 'engines/local-folder', 'engines/local-log',
   'engines/local-retention',
   'example/restart.long',

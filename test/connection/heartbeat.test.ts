@@ -1,29 +1,11 @@
 import { createHook } from 'node:async_hooks'
-import { once } from 'node:events'
 import { setImmediate as turn, setTimeout as work } from 'node:timers/promises'
 import t from 'tap'
 import { connect, connectAndSend, refused } from '../helpers/client.ts'
 import { startEndings } from '../helpers/endings.ts'
 import { frame, openRaw, text, wire } from '../helpers/raw.ts'
 import { echo, startServer } from '../helpers/server.ts'
-import { turns, watchProcess } from '../helpers/until.ts'
-
-// Node 24 emits TimeoutNegativeWarning only once per process, so this test must come first.
-void t.test('an expired timeout emits no process warning', async (t) => {
-  const warnings = watchProcess(t, 'warning')
-  const endings = await startEndings(t, {
-    async init (ws) {
-      await turn()
-      // Block the event loop past the timeout, so that its timer fires late.
-      const until = performance.now() + 30
-      while (performance.now() < until);
-      await once(ws.signal, 'abort')
-    }
-  }, { initTimeoutMs: 10 })
-  const client = await connect(t, endings.url('/'))
-  t.equal((await client.closed).code, 1011)
-  t.strictSame(warnings, [])
-})
+import { turns } from '../helpers/until.ts'
 
 void t.test('repeated event loop stalls do not time out a responsive peer', async (t) => {
   const endings = await startEndings(t, {}, { heartbeatIntervalMs: 50, heartbeatTimeoutMs: 200 })
