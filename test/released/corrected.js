@@ -33,6 +33,14 @@ module.exports = {
     'what a task sends at once follows the result of its callback':
       'a `ws.send` of the callback overtook the earlier calls of its task'
   },
+  'test/engines/local.test.ts': {
+    'a folder that is open to others is refused until it is closed to them':
+      'the engine stayed down on ordinary volumes; it now uses a private subfolder there'
+  },
+  'test/engines/redis-clients.test.ts': {
+    'an invalid client or option is refused by name':
+      'the message of 0.2.0 listed sentinels of `redis` 5 as supported, which 0.3.0 corrected'
+  },
   'test/messages/unions.test.ts': {
     'a message nested 100,000 levels deep ends only its own connection':
       'such a message was accepted, and closed every connection to which it was relayed'
