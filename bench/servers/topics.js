@@ -39,8 +39,9 @@ function publishNumbered ({ commands, role, publish, close }) {
   }
   /** Shuts down, and resolves with the number of the next message. */
   commands.end = async () => {
-    await close()
+    // Stop first, as an app must: a broadcast after the engine has stopped is lost.
     clearInterval(timer)
+    await close()
     return id
   }
   if (role !== 'next') commands.publishFrom(1)
