@@ -8,6 +8,7 @@ import { encodeBroadcast } from '../../src/engines/postgres-engine.ts'
 import { topic } from '../../src/index.ts'
 import { findFreePort } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
+import { begin } from '../helpers/postgres-rooms.ts'
 import { createPool, startPostgres, type PostgresServer } from '../helpers/postgres.ts'
 import { startServerProcess, type ServerProcess } from '../helpers/server-process.ts'
 import type { Teardown } from '../helpers/server.ts'
@@ -50,22 +51,22 @@ void t.test('delivers exactly the committed messages, in order, despite faults',
     terminateBackends, restartDatabase, cluster.killOne, terminateBackends
   ])
 
-  const longTransaction = await pool.connect()
-  await longTransaction.query('BEGIN ISOLATION LEVEL REPEATABLE READ')
+  // The writers' pool may still hold connections that the last fault has terminated.
+  const freshPool = createPool(t, server.port)
+  const longTransaction = await begin(t, freshPool, 'ISOLATION LEVEL REPEATABLE READ')
   await incrementAndBroadcast(longTransaction, SLOW_COUNTER)
-  const valueBefore = await readCounter(pool, 'counter a')
+  const valueBefore = await readCounter(freshPool, 'counter a')
   await Promise.all([delay(LONG_TRANSACTION_MS), inject([cluster.killOne, cluster.killOne])])
   const overtook = (client: RecoveringClient) => client.sequenceOf('counter a').length > valueBefore
   await until(() => clients.every(overtook), 'messages to pass the open transaction')
   t.strictSame(clients.flatMap((client) => client.sequenceOf(SLOW_COUNTER)), [])
   await longTransaction.query('COMMIT')
-  longTransaction.release()
 
   writing.abort()
   const rollbacks = (await Promise.all(writers)).reduce((sum, count) => sum + count)
   await Promise.all(clients.map((client) => client.finishSending()))
   const counted = await Promise.all([...COUNTERS, SLOW_COUNTER].map(async (name) =>
-    [name, await readCounter(pool, name)] as const))
+    [name, await readCounter(freshPool, name)] as const))
   t.ok(rollbacks > 20 && counted.every(([, value]) => value > 0), 'the writers have made progress')
   t.comment(`${rollbacks} rollbacks, counters ${JSON.stringify(counted)}`)
 
