@@ -13,6 +13,13 @@ export function isThenable (value: unknown): value is PromiseLike<unknown> {
   )
 }
 
+/** True for an object literal, and false for arrays and instances of classes. */
+export function isPlainObject (value: unknown): value is Readonly<Record<string, unknown>> {
+  if (typeof value !== 'object' || value === null) return false
+  const prototype: unknown = Object.getPrototypeOf(value)
+  return prototype === Object.prototype || prototype === null
+}
+
 /**
  * Calls `call`, then calls `onDone` once it has returned, thrown, or its promise has settled. The
  * promise is awaited only once, because each `then` on a lazy promise restarts its work.

@@ -21,6 +21,11 @@ type SetUp = (app: App) => unknown
 
 const useZod: SetUp = (app) =>
   app.setValidatorCompiler(validatorCompiler).setSerializerCompiler(serializerCompiler)
+const useValibot: SetUp = (app) =>
+  app.setValidatorCompiler<v.GenericSchema>(({ schema }) => (data) => {
+    const result = v.safeParse(schema, data)
+    return result.success ? { value: result.output } : { error: new v.ValiError(result.issues) }
+  })
 const useTypeBox: SetUp = (app) => app.setValidatorCompiler(TypeBoxValidatorCompiler as never)
 
 /** Connects to a route that answers with the message it got, or with the validation error. */
@@ -319,11 +324,13 @@ for (const [library, schema] of Object.entries(LIBRARY_SCHEMAS)) {
 }
 
 /** Publishes infos on one node, and returns the first that a connection of another one gets. */
-async function relayInfos (t: Teardown, info: object, published: object[]): Promise<unknown> {
+async function relayInfos (
+  t: Teardown, info: object, published: object[], setUp = useZod
+): Promise<unknown> {
   const network = new MemoryNetwork()
   const received: unknown[] = []
   const startNode = (): Promise<TestServer> => startServer(t, (app) => {
-    useZod(app)
+    setUp(app)
     addUntyped(app, {
       '/': {
         schema: { websocket: { info } },
@@ -376,6 +383,35 @@ void t.test('decodes an info that was published in the input form of a zod codec
   const info = z.object({ isPaid: z.stringbool() })
   t.strictSame(await relayInfos(t, info, [{ isPaid: 'yes' }]), { isPaid: true })
 })
+
+void t.test('applies defaults, coercion and stripping of a valibot `info` schema', async (t) => {
+  const info = v.object({
+    currency: v.optional(v.string(), 'EUR'),
+    count: v.pipe(v.unknown(), v.transform(Number)),
+    lines: v.array(v.object({ at: v.date() }))
+  })
+  const at = new Date(0)
+  const published = { count: '2', lines: [{ at, secret: 'a' }] }
+  t.strictSame(
+    await relayInfos(t, info, [published], useValibot),
+    { currency: 'EUR', count: 2, lines: [{ at }] }
+  )
+})
+
+const addDay = (date: Date): Date => new Date(date.getTime() + 86_400_000)
+const VALIBOT_TRANSFORMS = {
+  'a number': { schema: v.pipe(v.number(), v.transform((cents) => cents / 100)), value: 12 },
+  'a date': { schema: v.pipe(v.date(), v.transform(addDay)), value: new Date(0) },
+  'an array': { schema: v.pipe(v.array(v.number()), v.transform((all) => [...all, 0])), value: [1] }
+}
+
+for (const [kind, { schema, value }] of Object.entries(VALIBOT_TRANSFORMS)) {
+  void t.test(`does not apply a valibot transform of ${kind} to an info again`, async (t) => {
+    const info = v.object({ lines: v.array(v.object({ value: schema })) })
+    const order = { lines: [{ value }] }
+    t.strictSame(await relayInfos(t, info, [order], useValibot), order)
+  })
+}
 
 const PLUGINS: Readonly<Record<string, SetUp>> = {
   'the AsyncAPI plugin': (app) => app.register(asyncapi),

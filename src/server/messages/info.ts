@@ -1,3 +1,5 @@
+import { isDeepStrictEqual } from 'node:util'
+import { isPlainObject } from '../foreign-value.ts'
 import { buildCheck, Mismatch, type Check } from './check.ts'
 import type { MessageCompilers } from './compilers.ts'
 import { isZodSchema, toOutputSchema } from './zod.ts'
@@ -13,7 +15,7 @@ export function buildInfoCheck (
 ): (info: unknown) => unknown {
   const check = isZodSchema(schema)
     ? buildZodCheck(schema, compilers)
-    : withoutChanges(buildCheck(schema, compilers))
+    : skipTransforms(buildCheck(schema, compilers))
   return (info) => {
     const result = check(info)
     if (!(result instanceof Mismatch)) return result
@@ -42,10 +44,32 @@ function buildZodCheck (schema: object, compilers: MessageCompilers): Check {
   }
 }
 
-/** Other libraries have no common way to skip transforms, so only their verdict is used. */
-function withoutChanges (check: Check): Check {
+/**
+ * Other libraries have no common way to skip transforms. So an info is delivered as it was
+ * published if parsing has transformed one of its values, and as it was parsed otherwise.
+ *
+ * Compatibility (0.4.0): programs rely on the defaults, coercion and stripping of the parsed info.
+ */
+function skipTransforms (check: Check): Check {
   return (info) => {
-    const result = check(info)
-    return result instanceof Mismatch ? result : info
+    const parsed = check(info)
+    if (parsed instanceof Mismatch) return parsed
+    return isTransformed(info, parsed) ? info : parsed
   }
+}
+
+/**
+ * Whether parsing has replaced a value with another of the same type. Added and removed fields do
+ * not count. Neither does a change of type, which shows that the value was still in its input form.
+ */
+function isTransformed (published: unknown, parsed: unknown): boolean {
+  if (published === parsed || published === null || typeof published !== typeof parsed) return false
+  if (Array.isArray(published) && Array.isArray(parsed)) {
+    return published.length !== parsed.length ||
+      published.some((item, index) => isTransformed(item, parsed[index]))
+  }
+  if (isPlainObject(published) && isPlainObject(parsed)) {
+    return Object.keys(published).some((key) => isTransformed(published[key], parsed[key]))
+  }
+  return !isDeepStrictEqual(published, parsed)
 }

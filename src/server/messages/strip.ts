@@ -1,5 +1,5 @@
 import { isAnyArrayBuffer, isMap, isSet } from 'node:util/types'
-import { toJson } from '../foreign-value.ts'
+import { isPlainObject, toJson } from '../foreign-value.ts'
 import { buildCheck, Mismatch, rejectPromise, type Check } from './check.ts'
 import type { MessageCompilers } from './compilers.ts'
 import { buildSerialize } from './serialize.ts'
@@ -86,11 +86,6 @@ function withPlaceholders (message: unknown): unknown {
 
 function needsPlaceholder (value: unknown): boolean {
   return isMap(value) || isSet(value) || isAnyArrayBuffer(value) || ArrayBuffer.isView(value)
-}
-
-function isPlainObject (value: object): boolean {
-  const prototype: unknown = Object.getPrototypeOf(value)
-  return prototype === Object.prototype || prototype === null
 }
 
 /** Puts the values that JSON has changed back into the parsed copy, in place. */
