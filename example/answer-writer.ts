@@ -19,7 +19,10 @@ type Follower = Pick<WebsocketContext<Message, never, unknown>, 'follow' | 'unsu
 export const messagesOf = (id: string) =>
   topic<{ Message: Message }>(`answer ${id}`, { keep: KEEP })
 
-/** The process that has started an answer is present on this topic. */
+/**
+ * The process that has started an answer is present on this plain topic. It is separate from the
+ * kept topic of the same name.
+ */
 export const writerOf = (id: string): string => `answer ${id}`
 
 /** Has a message if the answer was ever started. Unlike presence, it survives a restart. */

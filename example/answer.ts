@@ -21,7 +21,7 @@ export const answer: FastifyPluginAsyncTypebox<{ model?: Model }> = async (app, 
       async init ({ params: { id }, query: { since } }, ws) {
         ws.subscribe(writerOf(id))
         await ws.follow(messagesOf(id), since, { last: KEEP.messages })
-        // Until then, this node may not know that another one is writing the answer.
+        // Waits for the other nodes' presence, in case one of them is already writing the answer.
         await ws.subscriptionReady(writerOf(id))
         return ws.ok({ id })
       },

@@ -40,7 +40,7 @@ export async function buildPage (attack: (kind: ServerKind) => Promise<Report>):
       return `${right.length} of ${cases.length}`
     }] as const),
     [
-      'echoes that a well-behaved bystander got',
+      'echoes to a normal client during the tests',
       ({ bystander }) => `${bystander.echoed} of ${bystander.sent}`
     ],
     ['largest growth of memory: RSS', ({ server }) => mib(server?.rss)],

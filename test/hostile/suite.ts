@@ -14,7 +14,7 @@ export const GROUPS: ReadonlyArray<readonly [title: string, cases: readonly Case
   ['Text', texts],
   ['Compression', deflates],
   ['Floods', floods],
-  ['Endings', endings]
+  ['Closing', endings]
 ]
 
 export interface Result {
