@@ -88,7 +88,7 @@ async function startNode (t: Test, release: Release, createEngine: CreateEngine)
 async function startRedisWithAcl (t: Test) {
   const { port } = await startRedis(t)
   const admin = await connectAdmin(t, port)
-  await admin.ask('ACL', 'SETUSER', 'app', 'on', '>secret', ...ACL_OF_0_4_0)
+  await admin.ask('ACL', 'SETUSER', 'app', 'on', '>secret', 'resetchannels', ...ACL_OF_0_4_0)
   const createEngine: CreateEngine = (release) =>
     release.redisEngine(createClient({ url: `redis://app:secret@127.0.0.1:${port}` }))
   return { admin, createEngine }
