@@ -13,10 +13,10 @@ const maskWord = new Int32Array(maskBytes.buffer)
  */
 export function unmask (bytes: Buffer, from: number, to: number, keyAt = from - 4): boolean {
   if (to - from < MIN_WORDWISE_BYTES) return unmaskBytes(bytes, from, to, keyAt) < 0x80
-  // An Int32Array must be aligned, so the bytes before `aligned` and from `tailAt` on are unmasked
-  // one by one.
+  // An Int32Array must be aligned, and is unmasked in blocks of 16 bytes. The bytes before
+  // `aligned` and from `tailAt` on are unmasked one by one.
   const aligned = from + (-(bytes.byteOffset + from) & 3)
-  const tailAt = to - ((to - aligned) & 3)
+  const tailAt = to - ((to - aligned) & 15)
   // The key repeats every four bytes. Rotate it to match the first aligned byte.
   for (let i = 0; i < 4; i++) maskBytes[i] = bytes[keyAt + ((aligned - from + i) & 3)] as number
   const wordBits = unmaskWords(
@@ -63,9 +63,16 @@ function unmaskBytes (bytes: Buffer, from: number, to: number, keyAt: number): n
   return seenBits
 }
 
-/** Returns the bitwise OR of all unmasked words. */
+/** Returns the bitwise OR of all unmasked words. Their number must be a multiple of four. */
 function unmaskWords (words: Int32Array, mask: number): number {
+  // Read once: on Node 24, the loop would otherwise call the `length` getter in each iteration.
+  const { length } = words
   let seenBits = 0
-  for (let i = 0; i < words.length; i++) seenBits |= (words[i] = (words[i] as number) ^ mask)
+  for (let i = 0; i < length; i += 4) {
+    seenBits |= (words[i] = (words[i] as number) ^ mask) |
+      (words[i + 1] = (words[i + 1] as number) ^ mask) |
+      (words[i + 2] = (words[i + 2] as number) ^ mask) |
+      (words[i + 3] = (words[i + 3] as number) ^ mask)
+  }
   return seenBits
 }
