@@ -51,7 +51,7 @@ const RULES: Readonly<Record<string, readonly [ours: string, packages: string]>>
   messages: [
     'wire/.* bytes errors foreign-value lifecycle handler/.* ' +
     'connection/(dispatch|route-context|requests/protocol)',
-    'node:util/types secure-json-parse'
+    'node:util(/types)? secure-json-parse'
   ],
   engines: [
     'bytes errors time-series options/check engine with-timeout ' +
