@@ -398,9 +398,34 @@ void t.test('applies defaults, coercion and stripping of a valibot `info` schema
   )
 })
 
+const Point = v.object({ x: v.number() })
+const VALIBOT_CLEANUPS = {
+  'a fallback': { schema: v.fallback(v.picklist(['open']), 'open'), from: 'gone', to: 'open' },
+  trimming: { schema: v.pipe(v.string(), v.trim()), from: ' a ', to: 'a' },
+  'stripping in a tuple': { schema: v.tuple([v.number()]), from: [1, 2], to: [1] },
+  'stripping in a set': {
+    schema: v.set(Point), from: new Set([{ x: 1, y: 2 }]), to: new Set([{ x: 1 }])
+  },
+  'a change of class': {
+    schema: v.pipe(v.array(v.number()), v.transform((all) => new Set(all))),
+    from: [1],
+    to: new Set([1])
+  }
+}
+
+for (const [kind, { schema, from, to }] of Object.entries(VALIBOT_CLEANUPS)) {
+  void t.test(`applies ${kind} of a valibot \`info\` schema`, async (t) => {
+    const info = v.object({ value: schema })
+    const published = { value: from, secret: 'a' }
+    t.strictSame(await relayInfos(t, info, [published], useValibot), { value: to })
+  })
+}
+
+const centsToEuros = v.transform((cents: number) => cents / 100)
 const addDay = (date: Date): Date => new Date(date.getTime() + 86_400_000)
 const VALIBOT_TRANSFORMS = {
-  'a number': { schema: v.pipe(v.number(), v.transform((cents) => cents / 100)), value: 12 },
+  'a number': { schema: v.pipe(v.number(), centsToEuros), value: 12 },
+  'an integer': { schema: v.pipe(v.number(), v.integer(), centsToEuros), value: 12 },
   'a date': { schema: v.pipe(v.date(), v.transform(addDay)), value: new Date(0) },
   'an array': { schema: v.pipe(v.array(v.number()), v.transform((all) => [...all, 0])), value: [1] }
 }

@@ -45,16 +45,19 @@ function buildZodCheck (schema: object, compilers: MessageCompilers): Check {
 }
 
 /**
- * Other libraries have no common way to skip transforms. So an info is delivered as it was
- * published if parsing has transformed one of its values, and as it was parsed otherwise.
+ * Other libraries have no common way to skip transforms, so this detects them from the result.
+ *
+ * Trimming, stripping and fallbacks are safe to repeat: parsing their result changes nothing more.
+ * A transform such as `cents / 100` changes it again, so such an info is delivered as published.
  *
  * Compatibility (0.4.0): programs rely on the defaults, coercion and stripping of the parsed info.
  */
 function skipTransforms (check: Check): Check {
   return (info) => {
     const parsed = check(info)
-    if (parsed instanceof Mismatch) return parsed
-    return isTransformed(info, parsed) ? info : parsed
+    if (parsed instanceof Mismatch || !hasReplacedValue(info, parsed)) return parsed
+    const isSafeToRepeat = isDeepStrictEqual(check(parsed), parsed)
+    return isSafeToRepeat ? parsed : info
   }
 }
 
@@ -62,14 +65,19 @@ function skipTransforms (check: Check): Check {
  * Whether parsing has replaced a value with another of the same type. Added and removed fields do
  * not count. Neither does a change of type, which shows that the value was still in its input form.
  */
-function isTransformed (published: unknown, parsed: unknown): boolean {
-  if (published === parsed || published === null || typeof published !== typeof parsed) return false
+function hasReplacedValue (published: unknown, parsed: unknown): boolean {
+  if (published === parsed || typeOf(published) !== typeOf(parsed)) return false
   if (Array.isArray(published) && Array.isArray(parsed)) {
     return published.length !== parsed.length ||
-      published.some((item, index) => isTransformed(item, parsed[index]))
+      published.some((item, index) => hasReplacedValue(item, parsed[index]))
   }
   if (isPlainObject(published) && isPlainObject(parsed)) {
-    return Object.keys(published).some((key) => isTransformed(published[key], parsed[key]))
+    return Object.keys(published).some((key) => hasReplacedValue(published[key], parsed[key]))
   }
   return !isDeepStrictEqual(published, parsed)
+}
+
+/** Unlike `typeof`, this tells null, arrays, dates, maps and sets apart. */
+function typeOf (value: unknown): string {
+  return Object.prototype.toString.call(value)
 }
