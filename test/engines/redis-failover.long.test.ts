@@ -29,8 +29,8 @@ async function startLaggingPair (t: Test) {
   const address = await startProxy(t, master.port)
   return {
     port: address.port,
+    stopReplicating: () => replication.blackHole(),
     async crash (): Promise<void> {
-      replication.blackHole()
       replication.disconnect()
       await master.kill()
     },
@@ -88,6 +88,9 @@ void t.test('a failover to a lagging replica loses only what was not replicated'
   t.teardown(() => clearInterval(traffic))
 
   await delay(10 * LAG_MS)
+  // The lag alone loses nothing if this process happens to stall for longer than LAG_MS.
+  redis.stopReplicating()
+  await Promise.all(nodes.map((node) => node.broadcast(count++)))
   await redis.crash()
   const countAtCrash = count
   await delay(5 * LAG_MS)

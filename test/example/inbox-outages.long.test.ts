@@ -34,6 +34,8 @@ void t.test('a voucher whose reply was lost is sent once', { skip }, async (t) =
   await bob.sendVoucher(5)
   await ann.page.waitForSelector('.voucherSent')
   await bob.page.keyboard.press('Escape')
+  // The dialog reopens while the voucher is being sent.
+  await bob.page.waitForSelector('dialog[open]')
 
   bob.network.cut()
   bob.network.isMute = false
