@@ -3,10 +3,10 @@ import type { EngineLog } from '../../src/index.ts'
 import { countUp } from '../../src/testing/engines/node.ts'
 import { connect } from '../helpers/client.ts'
 import { ForgetfulLog } from '../helpers/forgetful-log.ts'
-import { readNumbers, join, room, send, startRooms } from '../helpers/kept-rooms.ts'
+import { cut, readNumbers, join, room, send, startRooms } from '../helpers/kept-rooms.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
-import { logsMatching, SkippingClock, startNode } from './kept-helpers.ts'
+import { logsMatching, readHistory, SkippingClock, startNode } from './kept-helpers.ts'
 
 const BROKER_AWAY = { code: 1013, reason: 'broker away' }
 
@@ -105,6 +105,104 @@ void t.test('confirms and delivers a message whose publication was lost', async 
   t.strictSame(await readNumbers(follower, 1), [1])
   t.strictSame(log.told, [])
 })
+
+void t.test('still checks a message if the last follower leaves before it arrives', async (t) => {
+  const { log, node } = await start(t)
+  for (const [drops, isConfirmed] of [['publication', true], ['message', false]] as const) {
+    const follower = await join(t, node, '/rooms/a')
+    log.drops = drops
+    const result = node.broadcastOnce(1)
+    await cut(follower)
+    t.equal(await result !== undefined, isConfirmed, `the log has dropped the ${drops}`)
+  }
+  t.strictSame(log.told, ['3'])
+})
+
+void t.test('retries a lost message after the last follower has left', async (t) => {
+  const { log, node } = await startWithOutbox(t)
+  const follower = await join(t, node, '/rooms/a')
+  log.drops = 'message'
+  const result = node.broadcastOnce(1)
+  await cut(follower)
+  log.drops = undefined
+  t.match(await result, /\.3$/)
+  t.strictSame(await readHistory(t, node), [1])
+})
+
+void t.test('reports a loss if the last follower leaves right after the reconnect', async (t) => {
+  const { log, node, stats } = await start(t)
+  const follower = await join(t, node, '/rooms/a')
+  await node.emit('a', 1)
+  log.network.goDown()
+  log.entries = []
+  log.failures = Infinity
+  log.network.goUp()
+  await cut(follower)
+  await until(() => stats().followers === 0, 'the removal of the follower')
+  log.failures = 0
+  await until(() => log.told.length > 0, 'a call of `lost`')
+  t.strictSame(log.told, ['2'])
+})
+
+void t.test('reports the loss of a message that precedes the first read of a topic', async (t) => {
+  const { log, node, stats } = await start(t)
+  log.failures = Infinity
+  const joining = join(t, node, '/rooms/a')
+  await until(() => stats().followers === 1, 'the follower')
+  await node.emit('a', 1)
+  log.network.goDown()
+  log.entries = []
+  log.failures = 0
+  log.network.goUp()
+  await joining
+  await until(() => log.told.length > 0, 'a call of `lost`')
+  t.strictSame(log.told, ['2'])
+})
+
+void t.test('reports a loss if the connection drops again before the check', async (t) => {
+  const { log, node } = await start(t)
+  await node.emit('a', 1)
+  log.network.goDown()
+  log.entries = []
+  log.failures = Infinity
+  log.network.goUp()
+  await node.emit('a', 2)
+  log.network.goDown()
+  log.failures = 0
+  log.network.goUp()
+  await until(() => log.told.length > 0, 'a call of `lost`')
+  t.strictSame(log.told, ['2'])
+})
+
+void t.test('reports the loss of the newest message after a retry of an older one', async (t) => {
+  const { log, node } = await startWithOutbox(t)
+  await node.emit('a', 1, 2)
+  log.appendOnce = async () => [{ id: '2', isNew: false }]
+  await node.emit('a', 1)
+  log.network.goDown()
+  log.entries.pop()
+  log.network.goUp()
+  await until(() => log.told.length > 0, 'a call of `lost`')
+  t.strictSame(log.told, ['3'])
+})
+
+for (const isFollowed of [false, true]) {
+  const kind = isFollowed ? 'with' : 'without'
+  void t.test(`reports the loss of a duplicate in a topic ${kind} followers`, async (t) => {
+    const { log, node } = await startWithOutbox(t)
+    if (isFollowed) await join(t, node, '/rooms/a')
+    await node.emit('a', 1)
+    // The response to the first attempt was lost, and the retry is the last thing that works.
+    log.appendOnce = async () => [{ id: '3', isNew: false }]
+    log.failures = Infinity
+    await node.emit('a', 2)
+    log.network.goDown()
+    log.failures = 0
+    log.network.goUp()
+    await until(() => log.told.length > 0, 'a call of `lost`')
+    t.strictSame(log.told, ['3'])
+  })
+}
 
 void t.test('does not check the empty id of a duplicate after a reconnect', async (t) => {
   const { log, node } = await startWithOutbox(t)

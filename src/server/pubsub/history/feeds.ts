@@ -101,8 +101,7 @@ export class Feeds<Prepared> implements FeedOwner<Prepared> {
   async confirmArrival (name: string, added: AddedMessage): Promise<boolean> {
     const feed = this.#feeds.get(name)
     if (feed !== undefined) return await feed.confirmArrival?.(added) ?? true
-    // The id is empty if the log only knows that the message is a duplicate.
-    if (added.id !== '') this.#lossDetector?.remember(name, added.id)
+    this.#lossDetector?.remember(name, added)
     return true
   }
 
@@ -113,7 +112,10 @@ export class Feeds<Prepared> implements FeedOwner<Prepared> {
     await this.#lossDetector?.check(name)
   }
 
-  onBrokerUp (): void { void this.#lossDetector?.checkAll() }
+  onBrokerUp (): void {
+    for (const feed of this.#feeds.values()) feed.onBrokerUp?.()
+    this.#lossDetector?.checkAll()
+  }
 
   onFollowerLeft (feed: Feed<Prepared>, wasLast: boolean): void {
     this.#counts.followers--
