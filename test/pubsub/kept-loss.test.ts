@@ -240,3 +240,32 @@ void t.test('does not check the empty id of a duplicate after a reconnect', asyn
   await until(() => log.told.length > 0, 'a call of `lost`')
   t.strictSame(log.told, ['2'])
 })
+
+void t.test('checks immediately after a reconnect, even if a retry is scheduled', async (t) => {
+  const { log, node } = await start(t)
+  await node.emit('a', 1)
+  log.network.goDown()
+  log.entries = []
+  log.failures = 1
+  log.network.goUp()
+  await until(() => log.failures === 0, 'the failure of the first check')
+  await turns()
+  log.network.goDown()
+  log.network.goUp()
+  await turns()
+  t.strictSame(log.told, ['2'])
+})
+
+void t.test('reports an expired duplicate after the first reconnect only', async (t) => {
+  const { log, node } = await startWithOutbox(t)
+  await node.emit('a', 1, 2, 3)
+  log.entries.splice(0, 2)
+  log.appendOnce = async () => [{ id: '2', isNew: false }]
+  await node.emit('a', 1)
+  for (const reconnect of ['first', 'second']) {
+    log.network.goDown()
+    log.network.goUp()
+    await turns()
+    t.strictSame(log.told, ['2'], `after the ${reconnect} reconnect`)
+  }
+})
