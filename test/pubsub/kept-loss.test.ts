@@ -1,6 +1,7 @@
 import t from 'tap'
+import { countUp } from '../../src/testing/engines/node.ts'
 import { cut, readNumbers, join } from '../helpers/kept-rooms.ts'
-import { turns, until } from '../helpers/until.ts'
+import { gate, turns, until } from '../helpers/until.ts'
 import { readHistory } from './kept-helpers.ts'
 import { start, startWithOutbox } from './kept-log-helpers.ts'
 
@@ -268,4 +269,39 @@ void t.test('reports an expired duplicate after the first reconnect only', async
     await turns()
     t.strictSame(log.told, ['2'], `after the ${reconnect} reconnect`)
   }
+})
+
+void t.test('checks an id that is added while its topic is being checked', async (t) => {
+  const { log, node } = await start(t)
+  await node.emit('a', 1)
+  const response = gate()
+  const read = log.read.bind(log)
+  log.read = async (...args) => {
+    const page = await read(...args)
+    await response.opened
+    return page
+  }
+  log.network.goDown()
+  log.network.goUp()
+  await node.emit('a', 2)
+  log.network.goDown()
+  log.entries.pop()
+  log.network.goUp()
+  response.open()
+  await until(() => log.told.length > 0, 'a call of `lost`')
+  t.strictSame(log.told, ['3'])
+})
+
+void t.test('keeps the newest 8 unchecked ids of a topic while the checks fail', async (t) => {
+  const { log, node } = await start(t)
+  log.failures = Infinity
+  for (const n of countUp(10)) {
+    await node.emit('a', n)
+    log.network.goDown()
+    log.network.goUp()
+  }
+  log.entries = []
+  log.failures = 0
+  await until(() => log.told.includes('11'), 'the report of the newest id')
+  t.strictSame(log.told, ['4', '5', '6', '7', '8', '9', '10', '11'])
 })
