@@ -276,8 +276,8 @@ void t.test('checks an id that is added while its topic is being checked', async
   await node.emit('a', 1)
   const response = gate()
   const read = log.read.bind(log)
-  log.read = async (...args) => {
-    const page = await read(...args)
+  log.read = async (topic: string, after: string | undefined, limit: number) => {
+    const page = await read(topic, after, limit)
     await response.opened
     return page
   }
