@@ -122,7 +122,8 @@ export class FaultyCluster extends FaultyNodes {
     await Promise.all(this.nodes.map(async (node) => {
       await this.#noteEnd(node)
       await node.ask('stop')
-      await node.exited
+      const code = await node.exited
+      if (code !== 0) throw new Error(`a node exited with ${code} after it had stopped`)
     }))
     await until(() => this.#open.length === 0, 'all clients are closed')
   }

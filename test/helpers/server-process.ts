@@ -38,19 +38,25 @@ export function forkFixture (
  * format.
  */
 export class ServerProcess {
-  /** Resolves with the exit code, or null when the process was killed. */
+  /**
+   * Resolves with the exit code, or null when the process was killed. By then, all its messages
+   * have been received.
+   */
   readonly exited: Promise<number | null>
   port = 0
 
   constructor (readonly child: ChildProcess) {
-    this.exited = new Promise((resolve) => child.once('exit', resolve))
+    // Not `exit`, which Node can emit before it has read the last messages.
+    this.exited = new Promise((resolve) => child.once('close', resolve))
   }
 
   /** Resolves with the next message of this type. Rejects on exit, or after `timeoutMs`. */
   async next<T> (type: string, timeoutMs = 20_000): Promise<T> {
     const over = new AbortController()
     const signal = AbortSignal.any([over.signal, AbortSignal.timeout(timeoutMs)])
-    void this.exited.then(() => over.abort(new Error('the process has exited')))
+    void this.exited.then((code) => {
+      over.abort(new Error(`the process has exited with ${code ?? this.child.signalCode}`))
+    })
     const messages = on(this.child, 'message', { signal }) as AsyncIterable<[ProcessMessage]>
     try {
       for await (const [message] of messages) if (message.type === type) return message.value as T
