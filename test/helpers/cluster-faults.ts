@@ -37,6 +37,12 @@ class Session {
   }
 
   get open (): boolean { return this.isReady && this.closedAt === Infinity }
+
+  /** Whether a publication that `node` made after `time` has arrived. */
+  hasReceivedAfter (time: number, node: ServerProcess): boolean {
+    const latest = this.received.findLast(({ from }) => from === node.child.pid)
+    return latest !== undefined && latest.at > time
+  }
 }
 
 /** Nodes that publish continuously to their clients while tests inject node and broker faults. */
@@ -44,7 +50,10 @@ export class FaultyCluster extends FaultyNodes {
   readonly sessions: Session[] = []
   /** The fault-free periods. */
   readonly windows: Period[] = []
-  /** By process id: when a node exited, and how many publications it counted as lost. */
+  /**
+   * The nodes that were killed or stopped, by process id. `at` is the end of the node's last
+   * fault-free window, and `lost` is the number of publications that it counted as lost.
+   */
   readonly ends = new Map<number, { readonly at: number, readonly lost: number }>()
   #openedAt = 0
 
@@ -65,7 +74,7 @@ export class FaultyCluster extends FaultyNodes {
   async disturb (
     happen: () => unknown, losesSome: (session: Session) => boolean = () => false
   ): Promise<void> {
-    this.#closeWindow()
+    await this.#closeWindow()
     const before = this.#open.filter(losesSome).map(({ gaps }) => [gaps, gaps.length] as const)
     await happen()
     await until(() => before.every(([gaps, count]) => gaps.length > count), 'a gap for each client')
@@ -118,7 +127,7 @@ export class FaultyCluster extends FaultyNodes {
   }
 
   async stop (): Promise<void> {
-    this.#closeWindow()
+    await this.#closeWindow()
     await Promise.all(this.nodes.map(async (node) => {
       await this.#noteEnd(node)
       await node.ask('stop')
@@ -154,10 +163,21 @@ export class FaultyCluster extends FaultyNodes {
 
   async #noteEnd (node: ServerProcess): Promise<void> {
     const lost = await node.ask<number>('lost')
-    this.ends.set(node.child.pid ?? 0, { at: Date.now(), lost })
+    const lastWindow = this.windows.at(-1) as Period
+    this.ends.set(node.child.pid ?? 0, { at: lastWindow.to, lost })
   }
 
-  #closeWindow (): void { this.windows.push({ from: this.#openedAt, to: Date.now() - MARGIN_MS }) }
+  /**
+   * Ends the fault-free window, and waits until none of its publications is still in transit. They
+   * pass through proxies in this process, so a busy machine can delay them by any amount of time.
+   */
+  async #closeWindow (): Promise<void> {
+    const to = Date.now()
+    this.windows.push({ from: this.#openedAt, to })
+    const isUpToDate = (session: Session): boolean =>
+      this.nodes.every((node) => session.hasReceivedAfter(to, node))
+    await until(() => this.#open.every(isUpToDate), 'each client has a newer publication')
+  }
 }
 
 /** Computes delivery statistics. A publication counts once per session that should receive it. */
@@ -177,11 +197,12 @@ export function judge ({ sessions, windows, ends }: FaultyCluster) {
   }
   const windowOf = (at: number): Period | undefined =>
     windows.find(({ from, to }) => at >= from && at <= to)
+  const endOf = (pid = 0): number => ends.get(pid)?.at ?? Infinity
   const blamed = new Map<number, Set<string>>()
   for (let topic = 0; topic < TOPICS; topic++) {
     const readers = sessions.filter((session) => session.topic === topic)
     const published = readPublished(readers)
-    for (const { received, gaps, readyAt, closedAt } of readers) {
+    for (const { node, received, gaps, readyAt, closedAt } of readers) {
       const last = new Map<number, number>()
       const seen = new Set<string>()
       for (const { from, n, at } of received) {
@@ -192,8 +213,9 @@ export function judge ({ sessions, windows, ends }: FaultyCluster) {
         last.set(from, Math.max(n, before))
       }
       verdict.received += received.length
+      const expectedUntil = Math.min(closedAt - MARGIN_MS, endOf(node.child.pid))
       for (const { from, n, at } of published) {
-        if (at < readyAt || at > closedAt - MARGIN_MS) continue
+        if (at < readyAt || at > expectedUntil) continue
         const isMissing = !seen.has(`${from} ${n}`)
         const isReported = isMissing &&
           gaps.some((gap) => at >= gap.from - MARGIN_MS && at <= gap.to)
@@ -206,7 +228,7 @@ export function judge ({ sessions, windows, ends }: FaultyCluster) {
         } else if (isMissing) {
           verdict.lost++
           // A node that was killed right afterwards may never have sent it.
-          if (isReported || at > (ends.get(from)?.at ?? Infinity) - MARGIN_MS) continue
+          if (isReported || at > endOf(from)) continue
           blamed.set(from, (blamed.get(from) ?? new Set()).add(`${topic} ${n}`))
         }
       }
