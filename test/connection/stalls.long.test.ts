@@ -1,3 +1,4 @@
+import { mock } from 'node:test'
 import { setTimeout as work } from 'node:timers/promises'
 import t from 'tap'
 import { EventLoop } from '../../src/server/event-loop.ts'
@@ -50,13 +51,15 @@ void t.test('an event loop stall does not count towards hook or init timeouts', 
 })
 
 void t.test('progress extends a timeout only up to its maximum', async (t) => {
+  mock.timers.enable({ apis: ['setTimeout', 'Date'] })
+  t.teardown(() => mock.timers.reset())
+  const loop = new EventLoop()
+  loop.now = () => Date.now()
   let bytesTaken = 0
   const sending = { get bytesTaken () { return bytesTaken++ } }
-  const from = performance.now()
-  await new Promise<void>((resolve) => {
-    const timeout = new ProgressTimeout(sending, new EventLoop(), 5, 50, resolve)
-    t.teardown(() => timeout.stop())
-  })
-  t.ok(performance.now() - from > 49)
-  t.ok(bytesTaken > 2, 'the timeout was extended')
+  let timedOutAt: number | undefined
+  const timeout = new ProgressTimeout(sending, loop, 5, 50, () => { timedOutAt = Date.now() })
+  t.teardown(() => timeout.stop())
+  for (let ms = 0; ms < 100; ms++) mock.timers.tick(1)
+  t.equal(timedOutAt, 50)
 })

@@ -78,7 +78,11 @@ void t.test('a node that never sends its snapshot does not block readiness', asy
   const { app } = await startNode(t, network.createEngine())
   await until(() => received.length > 0, 'its first heartbeat')
   const beat = '{"type":"beat","version":7,"hello":false}'
-  await engine.publish('p', Buffer.from(`\x01\x03\0\x03mum\0${beat}`))
+  const sendBeat = () => engine.publish('p', Buffer.from(`\x01\x03\0\x03mum\0${beat}`))
+  await sendBeat()
+  // Keep sending heartbeats, because a silent node is removed after about 4 s.
+  const heartbeats = setInterval(sendBeat, 500)
+  t.teardown(() => clearInterval(heartbeats))
   app.websock.subscribe('r', {})
   t.ok(await app.websock.subscriptionReady('r'))
   t.ok(app.websock.ready())
