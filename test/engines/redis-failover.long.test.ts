@@ -23,12 +23,17 @@ async function startLaggingPair (t: Test) {
   await masterAdmin.ask('CONFIG', 'SET', 'repl-diskless-sync-delay', '0')
   const replication = await startProxy(t, master.port)
   await replicaAdmin.ask('REPLICAOF', '127.0.0.1', `${replication.port}`)
-  await masterAdmin.ask('SET', 'probe', '1')
-  await until(async () => await masterAdmin.ask('WAIT', '1', '100') === 1, 'the replica is in sync')
+  /** Resolves when the replica has everything that the master has stored so far. */
+  const untilReplicated = async (): Promise<void> => {
+    await masterAdmin.ask('INCR', 'probe')
+    await until(async () => await masterAdmin.ask('WAIT', '1', '100') === 1, 'the replication')
+  }
+  await untilReplicated()
   replication.delayMs = LAG_MS
   const address = await startProxy(t, master.port)
   return {
     port: address.port,
+    untilReplicated,
     stopReplicating: () => replication.blackHole(),
     async crash (): Promise<void> {
       replication.disconnect()
@@ -82,6 +87,8 @@ void t.test('a failover to a lagging replica loses only what was not replicated'
   const first = nodes[0] as Node
   const follower = await join(t, first, '/feed')
   let count = 0
+  await Promise.all(nodes.map((node) => node.broadcast(count++)))
+  await redis.untilReplicated()
   const traffic = setInterval(() => {
     for (const node of nodes) void node.broadcast(count++)
   }, 2)
