@@ -1,11 +1,14 @@
 import { setTimeout as later } from 'node:timers/promises'
 import { WebSocket } from 'ws'
 import { FaultyNodes, type FaultyBroker } from './faulty-brokers.ts'
+import { FUZZ_SEED, randomFrom } from './random.ts'
 import type { ServerProcess } from './server-process.ts'
 import type { Teardown } from './server.ts'
 import { until } from './until.ts'
 
 const TOPICS = 10
+/** How often cluster-node.js publishes to each topic. */
+const PUBLISH_INTERVAL_MS = 100
 /** Within this margin of a fault, it is unknown whether a publication came before or after it. */
 const MARGIN_MS = 300
 /** The library guarantees to detect an unresponsive broker within this time. */
@@ -39,7 +42,7 @@ class Session {
   get open (): boolean { return this.isReady && this.closedAt === Infinity }
 
   /** Whether a publication that `node` made after `time` has arrived. */
-  hasReceivedAfter (time: number, node: ServerProcess): boolean {
+  hasPublicationAfter (time: number, node: ServerProcess): boolean {
     const latest = this.received.findLast(({ from }) => from === node.child.pid)
     return latest !== undefined && latest.at > time
   }
@@ -55,6 +58,7 @@ export class FaultyCluster extends FaultyNodes {
    * fault-free window, and `lost` is the number of publications that it counted as lost.
    */
   readonly ends = new Map<number, { readonly at: number, readonly lost: number }>()
+  readonly #random = randomFrom(FUZZ_SEED)
   #openedAt = 0
 
   constructor (t: Teardown, broker: FaultyBroker, readonly clients: number) {
@@ -75,6 +79,8 @@ export class FaultyCluster extends FaultyNodes {
     happen: () => unknown, losesSome: (session: Session) => boolean = () => false
   ): Promise<void> {
     await this.#closeWindow()
+    // A publication has just arrived. Without this delay, the fault would rarely interrupt one.
+    await later(this.#random(PUBLISH_INTERVAL_MS))
     const before = this.#open.filter(losesSome).map(({ gaps }) => [gaps, gaps.length] as const)
     await happen()
     await until(() => before.every(([gaps, count]) => gaps.length > count), 'a gap for each client')
@@ -132,7 +138,7 @@ export class FaultyCluster extends FaultyNodes {
       await this.#noteEnd(node)
       await node.ask('stop')
       const code = await node.exited
-      if (code !== 0) throw new Error(`a node exited with ${code} after it had stopped`)
+      if (code !== 0) throw new Error(`a stopped node exited with ${code ?? node.child.signalCode}`)
     }))
     await until(() => this.#open.length === 0, 'all clients are closed')
   }
@@ -168,14 +174,14 @@ export class FaultyCluster extends FaultyNodes {
   }
 
   /**
-   * Ends the fault-free window, and waits until none of its publications is still in transit. They
-   * pass through proxies in this process, so a busy machine can delay them by any amount of time.
+   * Ends the fault-free window, and waits until none of its publications is still in transit. The
+   * proxies to the broker run in this process, so a stall here can delay them for any time.
    */
   async #closeWindow (): Promise<void> {
     const to = Date.now()
     this.windows.push({ from: this.#openedAt, to })
     const isUpToDate = (session: Session): boolean =>
-      this.nodes.every((node) => session.hasReceivedAfter(to, node))
+      this.nodes.every((node) => session.hasPublicationAfter(to, node))
     await until(() => this.#open.every(isUpToDate), 'each client has a newer publication')
   }
 }

@@ -40,7 +40,7 @@ export function forkFixture (
 export class ServerProcess {
   /**
    * Resolves with the exit code, or null when the process was killed. By then, all its messages
-   * have been received.
+   * have been received. Never resolves after `child.disconnect()`, as Node then omits `close`.
    */
   readonly exited: Promise<number | null>
   port = 0

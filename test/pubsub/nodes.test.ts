@@ -80,7 +80,7 @@ void t.test('a node that never sends its snapshot does not block readiness', asy
   const beat = '{"type":"beat","version":7,"hello":false}'
   const sendBeat = () => engine.publish('p', Buffer.from(`\x01\x03\0\x03mum\0${beat}`))
   await sendBeat()
-  // Keep sending heartbeats, because a silent node is removed after about 4 s.
+  // Keep sending heartbeats, because a silent node is removed after 3 to 4 s.
   const heartbeats = setInterval(sendBeat, 500)
   t.teardown(() => clearInterval(heartbeats))
   app.websock.subscribe('r', {})
