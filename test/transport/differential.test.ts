@@ -73,7 +73,10 @@ for (const [name, trials, tls] of [['TCP', TRIALS], ['TLS', TRIALS / 4, HTTPS]] 
 
 /** True when ws has read past the invalid byte at which this library closed. */
 function isRejectedEarlier (ours: Outcome, ws: Outcome): boolean {
-  return ours.ended.join() === 'error 1007' && ours.seen.join() === ws.seen.join() &&
+  // A protocol error drops the messages that wait behind an async handler (the command `A`).
+  const wasBusy = /^(text|binary) A/.test(ours.seen.at(-1) ?? '')
+  const expected = wasBusy ? ws.seen.slice(0, ours.seen.length) : ws.seen
+  return ours.ended.join() === 'error 1007' && ours.seen.join() === expected.join() &&
     /^(error 100[29]|remote 1006 )$/.test(ws.ended.join())
 }
 
