@@ -77,3 +77,37 @@ export function readFrame (bytes: Buffer, at = 0): ServerFrame | number {
     size
   }
 }
+
+/** Whether the text in these client frames has an invalid byte. The last frame may be truncated. */
+export function hasInvalidText (bytes: Buffer): boolean {
+  const decoder = new TextDecoder('utf-8', { fatal: true })
+  let isText = false
+  for (const { opcode, payload } of readClientFrames(bytes)) {
+    if (opcode === 1 || opcode === 2) isText = opcode === 1
+    if (!isText || opcode > 2) continue
+    try {
+      decoder.decode(payload, { stream: true })
+    } catch {
+      return true
+    }
+  }
+  return false
+}
+
+/** Yields the unmasked payload of each frame, or as much of it as the bytes contain. */
+function * readClientFrames (bytes: Buffer): Generator<{ opcode: number, payload: Uint8Array }> {
+  for (let rest = bytes; rest.length >= 2;) {
+    const short = rest.readUInt8(1) & 0x7f
+    const maskAt = short < 126 ? 2 : short === 126 ? 4 : 10
+    const payloadAt = maskAt + 4
+    if (rest.length < payloadAt) return
+    let length = short
+    if (short === 126) length = rest.readUInt16BE(2)
+    if (short === 127) length = Number(rest.readBigUInt64BE(2))
+    const mask = rest.subarray(maskAt, payloadAt)
+    const masked = rest.subarray(payloadAt, payloadAt + length)
+    const payload = masked.map((byte, i) => byte ^ mask.readUInt8(i & 3))
+    yield { opcode: rest.readUInt8(0) & 0x0f, payload }
+    rest = rest.subarray(payloadAt + length)
+  }
+}

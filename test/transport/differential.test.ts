@@ -2,7 +2,7 @@ import t, { type Test } from 'tap'
 import {
   perform, startServers, type Kind, type Outcome, type Script
 } from '../helpers/differential.ts'
-import { readFrame } from '../helpers/frames.ts'
+import { hasInvalidText, readFrame } from '../helpers/frames.ts'
 import { buildScript } from '../helpers/fuzz.ts'
 import { FUZZ_SEED, randomFrom } from '../helpers/random.ts'
 import { LONG } from '../helpers/scale.ts'
@@ -52,7 +52,7 @@ for (const [name, trials, tls] of [['TCP', TRIALS], ['TLS', TRIALS / 4, HTTPS]] 
           counts.bytes += ws.wire.length
           const end = ws.ended.join().slice(0, 11)
           ends[end] = (ends[end] ?? 0) + 1
-          const same = isRejectedEarlier(ours, ws) || (sentSameBytes(ours, ws, script) &&
+          const same = isRejectedEarlier(ours, ws, script) || (sentSameBytes(ours, ws, script) &&
             JSON.stringify([ours.seen, ours.ended]) === JSON.stringify([ws.seen, ws.ended]))
           if (same) continue
           failed.push(n)
@@ -72,11 +72,13 @@ for (const [name, trials, tls] of [['TCP', TRIALS], ['TLS', TRIALS / 4, HTTPS]] 
 }
 
 /** True when ws has read past the invalid byte at which this library closed. */
-function isRejectedEarlier (ours: Outcome, ws: Outcome): boolean {
+function isRejectedEarlier (ours: Outcome, ws: Outcome, script: Script): boolean {
+  if (ours.ended.join() !== 'error 1007') return false
+  if (!hasInvalidText(Buffer.concat(script.chunks))) return false
   // A protocol error drops the messages that wait behind an async handler (the command `A`).
   const wasBusy = /^(text|binary) A/.test(ours.seen.at(-1) ?? '')
   const expected = wasBusy ? ws.seen.slice(0, ours.seen.length) : ws.seen
-  return ours.ended.join() === 'error 1007' && ours.seen.join() === expected.join() &&
+  return ours.seen.join() === expected.join() &&
     /^(error 100[29]|remote 1006 )$/.test(ws.ended.join())
 }
 
