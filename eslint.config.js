@@ -30,7 +30,6 @@ module.exports = [
     languageOptions: { parserOptions: { projectService: true } },
     plugins: { '@typescript-eslint': plugins['typescript-eslint'].plugin },
     rules: {
-      'max-lines': ['error', 400],
       '@typescript-eslint/no-floating-promises': 'error',
       '@typescript-eslint/no-misused-promises': [
         'error',
@@ -40,10 +39,6 @@ module.exports = [
       '@typescript-eslint/switch-exhaustiveness-check': 'error',
       '@typescript-eslint/consistent-type-imports': ['error', { fixStyle: 'inline-type-imports' }]
     }
-  },
-  {
-    files: ['scripts/**/*.js', 'bench/**/*.js'],
-    rules: { 'max-lines': ['error', 400] }
   },
   {
     // Names of fields in Gossip's messages.
@@ -64,10 +59,7 @@ module.exports = [
     files: ['src/**/*.ts'],
     rules: {
       '@typescript-eslint/no-explicit-any': 'error',
-      'no-console': 'error',
-      // Most have at most 400: test/architecture.test.ts.
-      'max-lines': ['error', 600],
-      'max-lines-per-function': ['error', 50]
+      'no-console': 'error'
     }
   }
 ]

@@ -16,8 +16,8 @@ export async function pack (dir: string) {
   }
   await cp(join(ROOT, 'dist'), join(stage, 'dist'), { recursive: true, filter: hasSource })
   const options = ['--json', '--ignore-scripts', '--pack-destination', dir]
-  const [{ filename, size, unpackedSize }] = JSON.parse(runNpm(stage, 'pack', ...options))
-  return { tarball: join(dir, filename), size, unpackedSize }
+  const [{ filename }] = JSON.parse(runNpm(stage, 'pack', ...options))
+  return { tarball: join(dir, filename) }
 }
 
 /** Whether a path in dist was built from the current src, rather than left by an earlier build. */

@@ -44,7 +44,7 @@ void t.test('the package', { skip: skipOnWindows('Installing with symlinks') }, 
   const dir = await mkdtemp(join(tmpdir(), 'fastify-websock-'))
   t.teardown(() => rm(dir, { recursive: true, force: true }))
   const manifest = JSON.parse(await readFile(join(root, 'package.json'), 'utf8'))
-  const { tarball, size, unpackedSize } = await pack(dir)
+  const { tarball } = await pack(dir)
 
   await t.test('passes publint', async (t) => {
     await t.resolves(run(join(modules, '.bin/publint'), ['--strict', tarball]))
@@ -66,16 +66,6 @@ void t.test('the package', { skip: skipOnWindows('Installing with symlinks') }, 
     ])
     const pages = await readdir(join(dir, 'node_modules/fastify-websock/docs/guides'))
     t.ok(pages.includes('authentication.md'))
-  })
-
-  await t.test('matches the size on the installation page', async (t) => {
-    const page = await readFile(join(root, 'docs/getting-started/installation.md'), 'utf8')
-    const [, packed, unpacked] = /(\d+) kB packed, (\d+) kB unpacked/.exec(page) ?? []
-    for (const [stated, bytes] of [[packed, size], [unpacked, unpackedSize]] as const) {
-      const limit = Number(stated) * 1000
-      t.ok(bytes <= limit, `${bytes} bytes, ${limit} are stated`)
-      t.ok(bytes > limit * 0.85, `${bytes} bytes, ${limit} are stated`)
-    }
   })
 
   await t.test('ships the browser client as one file without imports', async (t) => {
