@@ -65,7 +65,7 @@ export function withoutOldOptions<O extends DeprecatedOptions> (given: O): Curre
 }
 
 /** Adds a hint about `ws.post` to an error from `ws.send`, which posted infos in 0.1.0. */
-export function nameOfPost (error: unknown): unknown {
+export function addPostHint (error: unknown): unknown {
   if (error instanceof FST_WEBSOCK_UNSENDABLE) {
     error.message += '. For an info to this connection\'s own handler, call ws.post(info)'
   }

@@ -10,13 +10,13 @@ export interface TurnTask {
 
 /** The timer functions that connections use. */
 export interface Clock {
-  setTimeout (task: () => void, ms: number): Alarm
-  setInterval (task: () => void, ms: number): Alarm
-  clearTimeout (alarm: Alarm): void
+  setTimeout (task: () => void, ms: number): TimerHandle
+  setInterval (task: () => void, ms: number): TimerHandle
+  clearTimeout (timer: TimerHandle): void
 }
 
 /** The handle of a timer. */
-export interface Alarm {
+export interface TimerHandle {
   unref (): unknown
 }
 
@@ -27,7 +27,7 @@ export const MAX_TIMER_MS = 2_147_483_647
 const { nextTick } = process
 const { setImmediate } = globalThis
 
-/** How long a loop that calls `share` may run before it yields to the event loop. */
+/** How long a loop that calls `yieldIfDue` may run before it yields to the event loop. */
 const TIME_SLICE_MS = 5
 
 /** The interval of the timer that detects stalls. */
@@ -79,7 +79,7 @@ export class EventLoop {
    * Returns the length of the last stall in ms, minus the time since it ended. While this is
    * positive, data that clients sent during the stall is arriving in a burst.
    */
-  justLostMs (): number {
+  recentStallMs (): number {
     return Math.max(0, this.#lastStallMs - (this.#detectStall() - this.#lastStallEndedAt))
   }
 
@@ -113,7 +113,7 @@ export class EventLoop {
    * Yields to the event loop if this turn has used up its time slice. A loop that awaits only
    * resolved promises would otherwise starve timers and sockets.
    */
-  async share (): Promise<void> {
+  async yieldIfDue (): Promise<void> {
     const now = performance.now()
     if (this.#sliceEndsAt === undefined) {
       this.#sliceEndsAt = now + TIME_SLICE_MS
@@ -137,7 +137,7 @@ export class EventLoop {
 }
 
 /** A timeout that does not count stalls of the process. */
-export class TimeLimit {
+export class StallAwareTimeout {
   readonly #loop: EventLoop
   readonly #task: () => void
   readonly #deadline: number
@@ -165,4 +165,4 @@ export class TimeLimit {
   }
 }
 
-function end (limit: TimeLimit): void { limit.end() }
+function end (limit: StallAwareTimeout): void { limit.end() }

@@ -24,7 +24,7 @@ export function isPlainObject (value: unknown): value is Readonly<Record<string,
  * Calls `call`, then calls `onDone` once it has returned, thrown, or its promise has settled. The
  * promise is awaited only once, because each `then` on a lazy promise restarts its work.
  */
-export function callUntilOver<Result> (call: () => Result, onDone: () => void): Result {
+export function callAndFinally<Result> (call: () => Result, onDone: () => void): Result {
   let settles = false
   try {
     const result = call()

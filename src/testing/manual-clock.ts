@@ -1,6 +1,6 @@
-import type { Alarm, Clock } from '../server/event-loop.ts'
+import type { TimerHandle, Clock } from '../server/event-loop.ts'
 
-interface ManualTimer extends Alarm {
+interface ManualTimer extends TimerHandle {
   readonly task: () => void
   /** Undefined for a timer that fires once. */
   readonly intervalMs: number | undefined
@@ -19,9 +19,9 @@ export class ManualClock implements Clock {
    */
   #minDelayMs = 0
 
-  setTimeout (task: () => void, ms: number): Alarm { return this.#add(task, ms, undefined) }
-  setInterval (task: () => void, ms: number): Alarm { return this.#add(task, ms, ms) }
-  clearTimeout (timer: Alarm): void { this.#timers.delete(timer as ManualTimer) }
+  setTimeout (task: () => void, ms: number): TimerHandle { return this.#add(task, ms, undefined) }
+  setInterval (task: () => void, ms: number): TimerHandle { return this.#add(task, ms, ms) }
+  clearTimeout (timer: TimerHandle): void { this.#timers.delete(timer as ManualTimer) }
 
   /**
    * Moves the clock forward and fires the timers that become due, in order. It awaits `settle`
@@ -44,7 +44,7 @@ export class ManualClock implements Clock {
     this.#now = end
   }
 
-  #add (task: () => void, ms: number, intervalMs: number | undefined): Alarm {
+  #add (task: () => void, ms: number, intervalMs: number | undefined): TimerHandle {
     const dueAt = this.#now + Math.max(ms, this.#minDelayMs)
     const timer = { task, intervalMs, hasNoDelay: dueAt === this.#now, dueAt, unref: () => {} }
     this.#timers.add(timer)

@@ -123,7 +123,7 @@ async function compareMailboxes (
   let finish = (): void => {}
   const mailbox: Mailbox<Scripted> = new Mailbox<Scripted>({
     limits,
-    appIo: { loop: new EventLoop() },
+    io: { loop: new EventLoop() },
     enter: (call, self, arg) => call.call(self, arg),
     deliver (item) {
       deliver(mailbox, log, item)

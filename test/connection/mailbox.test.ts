@@ -59,7 +59,7 @@ interface Numbered extends MailboxItem { readonly n: number }
 function build (deliver: (item: Numbered) => boolean) {
   return new Mailbox<Numbered>({
     limits: { maxMailboxLength: 2e6, maxMailboxBytes: 1e6, maxMailboxInfos: 1e6 },
-    appIo: { loop: new EventLoop() },
+    io: { loop: new EventLoop() },
     enter: (call, self, arg) => call.call(self, arg),
     deliver,
     holdReading: () => {},

@@ -23,7 +23,7 @@ class RecordingSink implements FrameSink {
     this.metered = metered
   }
 
-  count (frames: number, bytes: number): void {
+  applyRateLimit (frames: number, bytes: number): void {
     this.counted.frames += frames
     this.counted.bytes += bytes
   }

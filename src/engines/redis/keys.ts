@@ -1,4 +1,4 @@
-import { tagOf } from './slot.ts'
+import { hashTagOf } from './slot.ts'
 
 /** Appended to the key of a topic's stream to form the key of its newest id. */
 export const NEWEST_SUFFIX = ':newest'
@@ -30,13 +30,13 @@ export class TopicKeys {
   constructor (prefix: string, topic: string) {
     this.topic = topic
     this.channel = prefix + topic
-    const tag = tagOf(this.channel)
+    const tag = hashTagOf(this.channel)
     this.#prefix = `${prefix}log:`
     this.#suffix = `{${tag}}:${topic}`
     this.entries = this.#key('1')
     this.newest = this.entries + NEWEST_SUFFIX
     const canCollide = topic.endsWith(NEWEST_SUFFIX) &&
-      tagOf(this.channel.slice(0, -NEWEST_SUFFIX.length)) === tag
+      hashTagOf(this.channel.slice(0, -NEWEST_SUFFIX.length)) === tag
     this.spareEntries = canCollide ? this.#key('1:spare') : undefined
   }
 

@@ -16,7 +16,7 @@ let nextCandidate = 0
  * Returns a hash tag (without braces) that maps keys to the slot of `channel`. In a cluster, a
  * script may only use keys and sharded channels of one slot.
  */
-export function tagOf (channel: string): string {
+export function hashTagOf (channel: string): string {
   const hashed = hashedPartOf(channel)
   if (!hashed.includes('}')) return hashed
   const slot = slotOf(channel)

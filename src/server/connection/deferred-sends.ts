@@ -1,6 +1,6 @@
 import type { OutgoingFrame } from '../../wire/frame.ts'
 import { PreparedMessage } from '../transport/prepared-message.ts'
-import type { Cursor } from './route-context.ts'
+import type { Cursor } from './ports.ts'
 import type { ConnectionCore } from './core.ts'
 import { copyFrame } from './dispatch.ts'
 

@@ -16,7 +16,7 @@ type Limits = Pick<ResolvedOptions, 'maxMailboxLength' | 'maxMailboxBytes' | 'ma
 /** What a mailbox needs from its connection. `enter` runs a function in its async context. */
 export interface MailboxOwner<Item extends MailboxItem> extends Pick<AsyncContext, 'enter'> {
   readonly limits: Limits
-  readonly appIo: { readonly loop: Pick<EventLoop, 'atEndOfTurn'> }
+  readonly io: { readonly loop: Pick<EventLoop, 'atEndOfTurn'> }
   /**
    * Handles one item, and must not throw. Returning false suspends delivery until the owner calls
    * `Mailbox.next`.
@@ -127,7 +127,7 @@ export class Mailbox<Item extends MailboxItem> implements TurnTask {
     if (this.#staged !== undefined) this.#staged.push(item)
     else {
       this.#staged = [item]
-      this.#owner.appIo.loop.atEndOfTurn(this)
+      this.#owner.io.loop.atEndOfTurn(this)
     }
     return true
   }

@@ -3,7 +3,7 @@ import type { AnyCodec } from '../../wire/codec.ts'
 import { MAX_CONTROL_BYTES, PingFrame, toBytes, type OutgoingFrame } from '../../wire/frame.ts'
 import { FST_WEBSOCK_UNSENDABLE } from '../errors.ts'
 import { messageOf } from '../foreign-value.ts'
-import { exposeMarks } from '../handler/events.ts'
+import { exposeFlags } from '../handler/events.ts'
 import { rejectPromise } from './check.ts'
 import type { MessageCompilers } from './compilers.ts'
 import { buildSerialize } from './serialize.ts'
@@ -83,7 +83,7 @@ export function buildEncodeWith (
   return (message, field) => {
     // Compiled on first use, because few routes need it.
     strip ??= schema instanceof TypeToken ? (same) => same : buildStrip(schema, compilers)
-    const stripped = strip(exposeMarks(message)) as object
+    const stripped = strip(exposeFlags(message)) as object
     const finish: FinishFrame = (value, tag) => {
       const tagged = tag === undefined ? stripped : { ...stripped, $topic: tag }
       return encodeAsIs(value === undefined ? tagged : { ...tagged, [field]: value })
@@ -145,11 +145,11 @@ function buildEncodePayload (
   schema: object, { codec, json, compilers }: EncodeOptions
 ): (message: unknown) => string | Uint8Array {
   if (schema instanceof TypeToken) {
-    return json ? codec.encode : (message) => codec.encode(exposeMarks(message))
+    return json ? codec.encode : (message) => codec.encode(exposeFlags(message))
   }
   if (json) return buildSerialize(schema, compilers)
   const strip = buildStrip(schema, compilers)
-  return (message) => codec.encode(strip(exposeMarks(message)))
+  return (message) => codec.encode(strip(exposeFlags(message)))
 }
 
 /**

@@ -1,6 +1,6 @@
 import type { AnyCodec } from '../../wire/codec.ts'
 import type { OutgoingFrame } from '../../wire/frame.ts'
-import type { QuestionCodec } from '../connection/route-context.ts'
+import type { QuestionCodec } from '../connection/ports.ts'
 import { FST_WEBSOCK_NO_ANSWER, FST_WEBSOCK_UNSENDABLE } from '../errors.ts'
 import { Mismatch, type Check } from './check.ts'
 import type { Encode, EncodeWith } from './encode.ts'

@@ -40,7 +40,7 @@ export class SlotProber {
       if (all !== undefined) insert(all, connection)
       if (group !== undefined) insert(group, connection)
     }
-    for (const connection of [...silent.values()].flat()) probe(connection, connection.appIo.loop)
+    for (const connection of [...silent.values()].flat()) probe(connection, connection.io.loop)
     this.#timer = setTimeout(() => this.#ping(), ROUND_INTERVAL_MS).unref()
   }
 }

@@ -14,10 +14,10 @@ export interface FrameSink {
   readonly limits: { readonly maxMessageBytes: number }
   /** True if permessage-deflate was negotiated. */
   readonly inflates: boolean
-  /** True if the connection has a rate limit, and so needs calls to `count`. */
+  /** True if the connection has a rate limit, and so needs calls to `applyRateLimit`. */
   readonly metered: boolean
   /** Counts complete frames and payload bytes. The bytes of partial frames count as they arrive. */
-  count (frames: number, bytes: number): void
+  applyRateLimit (frames: number, bytes: number): void
   /** A complete text message. `bytes` is its length in UTF-8. */
   receiveText (text: string, bytes: number): void
   /** A complete binary message. `data` may be a view into the chunk. */
@@ -82,7 +82,7 @@ export class FrameParser {
   #partialFrame: GrowingBuffer | undefined
   /** The size of the partial frame, or of its header while the length is still unknown. */
   #expectedBytes = 0
-  /** The bytes of the partial frame that were already passed to `count`. */
+  /** The bytes of the partial frame that were already passed to `applyRateLimit`. */
   #countedBytes = 0
   /** The offsets up to which a partial text frame is unmasked and validated. 0 means not yet. */
   #unmaskedTo = 0
@@ -183,7 +183,7 @@ export class FrameParser {
     frame.append(chunk, from, to, this.#expectedBytes)
     if (!this.#sink.metered || frame.length === this.#expectedBytes) return
     this.#countedBytes += to - from
-    this.#sink.count(0, to - from)
+    this.#sink.applyRateLimit(0, to - from)
   }
 
   /** If the partial frame is uncompressed text, unmasks and validates its new bytes. */
@@ -257,7 +257,7 @@ export class FrameParser {
 
   #handleFrame (first: number, bytes: Buffer, from: number, to: number): void {
     if (this.#sink.metered) {
-      this.#sink.count(1, Math.max(0, to - from - this.#countedBytes))
+      this.#sink.applyRateLimit(1, Math.max(0, to - from - this.#countedBytes))
       this.#countedBytes = 0
     }
     const ascii =

@@ -1,4 +1,4 @@
-import { callUntilOver } from '../foreign-value.ts'
+import { callAndFinally } from '../foreign-value.ts'
 
 /** The number of calls per second that are timed individually. */
 const TIMED_PER_SECOND = 256
@@ -50,6 +50,6 @@ export class CallbackMeter {
   /** Measures one call, and returns its result. */
   measure<Result> (call: () => Result): Result {
     const startedAt = this.started()
-    return callUntilOver(call, () => { this.ended(startedAt) })
+    return callAndFinally(call, () => { this.ended(startedAt) })
   }
 }

@@ -61,7 +61,7 @@ export function logEnd (
 /** Builds the summary of a closed connection, for the log and the diagnostics channel. */
 export function summarize (connection: ObservedConnection): ConnectionSummary {
   const { endReason: reason, closeFrame, openedAt, transport: { bytesRead, queue } } = connection
-  const problem = reason?.type === 'error' ? problemOf(reason.error) : undefined
+  const problem = reason?.type === 'error' ? describeClientError(reason.error) : undefined
   return {
     type: reason?.type ?? 'error',
     code: closeFrame.code,
@@ -95,7 +95,7 @@ const CLIENT_ERRORS = [
  * Describes what the client did wrong, with the position of a JSON syntax error. Returns undefined
  * for any other error.
  */
-export function problemOf (thrown: unknown): string | undefined {
+export function describeClientError (thrown: unknown): string | undefined {
   try {
     if (!CLIENT_ERRORS.some((kind) => thrown instanceof kind)) return undefined
     const { message, cause } = thrown as Error

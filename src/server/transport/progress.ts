@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream'
-import { TimeLimit, type EventLoop } from '../event-loop.ts'
+import { StallAwareTimeout, type EventLoop } from '../event-loop.ts'
 
 /** The write counters on the internal handle of a `net.Socket`. Other streams have no handle. */
 interface SocketHandle {
@@ -49,7 +49,7 @@ export class ProgressTimeout {
   readonly #intervalMs: number
   readonly #deadline: number
   readonly #onTimeout: () => void
-  #limit: TimeLimit
+  #limit: StallAwareTimeout
 
   constructor (
     progress: SendProgress, loop: EventLoop, ms: number, maxMs: number, onTimeout: () => void
@@ -64,9 +64,9 @@ export class ProgressTimeout {
 
   stop (): void { this.#limit.stop() }
 
-  #start (ms: number): TimeLimit {
+  #start (ms: number): StallAwareTimeout {
     const before = this.#progress.bytesTaken
-    return new TimeLimit(this.#loop, ms, () => {
+    return new StallAwareTimeout(this.#loop, ms, () => {
       const remainingMs = this.#deadline - this.#loop.now()
       if (remainingMs <= 0 || this.#progress.bytesTaken === before) this.#onTimeout()
       else this.#limit = this.#start(Math.min(this.#intervalMs, remainingMs))

@@ -30,7 +30,7 @@ export interface SendCounters {
 export interface SendQueueOwner {
   readonly limits: SendQueueLimits
   readonly telemetry: SendCounters
-  readonly appIo: AppIo
+  readonly io: AppIo
   /** Closes the connection under `slowPeer: 'close'`. May be called more than once. */
   closeSlowPeer (bufferedBytes: number): void
   /** Backpressure began: more than `maxBufferedBytes` are buffered. */

@@ -9,7 +9,7 @@ import { PreparedBatch } from './prepared-batch.ts'
 import { PreparedMessage } from './prepared-message.ts'
 import { countTaken, ProgressTimeout, SLOW_PEER_MS } from './progress.ts'
 import type { SendQueueOwner } from './send-queue-owner.ts'
-import { QUEUED_OVERHEAD_BYTES, Backlog, type QueuedMessage } from './backlog.ts'
+import { QUEUED_OVERHEAD_BYTES, PendingFrames, type QueuedMessage } from './pending-frames.ts'
 import { MAX_BATCH_BYTES, type BatchWriter } from './write-batcher.ts'
 
 /** The limit on unsent pongs. As in ws, it allows 128 KiB of maximum-size pongs. */
@@ -56,7 +56,7 @@ export class SendQueue implements BatchWriter, TickTask {
   /** The owner has been notified that the peer is slow. */
   #isReportedSlow = false
   /** While a backlog exists, even an empty one, new messages must queue behind it. */
-  #backlog: Backlog | undefined
+  #backlog: PendingFrames | undefined
   /** Under `slowPeer: 'close'`, closes the connection if the peer stops reading a large result. */
   #stallTimeout: ProgressTimeout | undefined
   /** The number of incomplete writes that were queued behind other writes. */
@@ -76,7 +76,7 @@ export class SendQueue implements BatchWriter, TickTask {
 
   /** The bytes that were accepted but not yet passed to the operating system. */
   get bufferedBytes (): number {
-    return this.socket.writableLength + this.#owner.appIo.batcher.lengthOf(this) +
+    return this.socket.writableLength + this.#owner.io.batcher.lengthOf(this) +
       (this.#broadcasts?.length ?? 0) + (this.#backlog?.bytes ?? 0)
   }
 
@@ -119,8 +119,8 @@ export class SendQueue implements BatchWriter, TickTask {
 
   /** Makes the remaining messages of the current result queue up until the peer has caught up. */
   #startResultBacklog (): void {
-    const { limits: { slowPeer }, appIo: { loop } } = this.#owner
-    this.#backlog = new Backlog()
+    const { limits: { slowPeer }, io: { loop } } = this.#owner
+    this.#backlog = new PendingFrames()
     if (slowPeer !== 'close') return
     this.#stallTimeout = new ProgressTimeout(this, loop, SLOW_PEER_MS, Infinity, () => {
       this.#clearBacklog()
@@ -188,7 +188,7 @@ export class SendQueue implements BatchWriter, TickTask {
   }
 
   #enqueue (message: QueuedMessage): void {
-    (this.#backlog ??= new Backlog()).push(message)
+    (this.#backlog ??= new PendingFrames()).push(message)
     this.#watchPendingWrites()
   }
 
@@ -246,7 +246,7 @@ export class SendQueue implements BatchWriter, TickTask {
 
   /** Writes the batched frames now instead of at the end of the tick. */
   flush (): void {
-    const { batcher } = this.#owner.appIo
+    const { batcher } = this.#owner.io
     const broadcasts = this.#takeBroadcasts()
     if (batcher.lengthOf(this) > 0) {
       if (broadcasts !== undefined) batcher.addFramed(this, broadcasts.bytes)
@@ -301,7 +301,7 @@ export class SendQueue implements BatchWriter, TickTask {
     this.flush()
     if (this.#backlog === undefined && this.#isHalfEmpty) {
       // Yield now and then, or a loop that sends to a fast client would starve the event loop.
-      await this.#owner.appIo.loop.share()
+      await this.#owner.io.loop.yieldIfDue()
       return this.#open
     }
     return await new Promise((resolve) => {
@@ -312,7 +312,7 @@ export class SendQueue implements BatchWriter, TickTask {
 
   /** The bytes in the socket and in the batches of this tick, plus the overhead per write. */
   get #bufferedCost (): number {
-    return this.socket.writableLength + this.#owner.appIo.batcher.lengthOf(this) +
+    return this.socket.writableLength + this.#owner.io.batcher.lengthOf(this) +
       (this.#broadcasts?.length ?? 0) + this.#pendingWrites * QUEUED_OVERHEAD_BYTES
   }
 
@@ -377,7 +377,7 @@ export class SendQueue implements BatchWriter, TickTask {
 
   /** Adds a frame to the batch, after the broadcasts that preceded it. */
   #addFrame (firstByte: number, data: string | Uint8Array): void {
-    const { batcher } = this.#owner.appIo
+    const { batcher } = this.#owner.io
     const broadcasts = this.#takeBroadcasts()
     if (broadcasts !== undefined) batcher.addFramed(this, broadcasts.bytes)
     if (typeof data === 'string') batcher.addText(this, firstByte, data)
@@ -386,7 +386,7 @@ export class SendQueue implements BatchWriter, TickTask {
 
   /** Adds a shared frame, by reference where possible. */
   #addPrepared (frame: PreparedBatch): void {
-    const { batcher, loop } = this.#owner.appIo
+    const { batcher, loop } = this.#owner.io
     const hasOwnBatch = batcher.lengthOf(this) > 0
     const isSocket = this.socket instanceof Socket
     // The write will be unique to this connection anyway, so there is nothing to share.
@@ -408,7 +408,7 @@ export class SendQueue implements BatchWriter, TickTask {
   #scheduleFlush (): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
-    this.#owner.appIo.loop.atEndOfTick(this)
+    this.#owner.io.loop.atEndOfTick(this)
   }
 
   /** Sends the whole backlog, or as much of it as there is room for. */

@@ -31,7 +31,7 @@ export interface TransportCounters extends SendCounters {
 export interface TransportOwner extends SendQueueOwner {
   readonly limits: TransportLimits
   readonly telemetry: TransportCounters
-  /** True if the connection has a rate limit, and so needs calls to `count`. */
+  /** True if the connection has a rate limit, and so needs calls to `applyRateLimit`. */
   readonly metered: boolean
   /** Reading was paused. `pauseEnded` follows when it resumes. */
   pauseBegan (by: PauseReason): void
@@ -39,7 +39,7 @@ export interface TransportOwner extends SendQueueOwner {
   /** Calls a function in the async context of the connection's callbacks. */
   enter<Self, Arg, Result> (call: (this: Self, arg: Arg) => Result, self: Self, arg: Arg): Result
   /** Counts frames and payload bytes for the rate limit, before the frame is delivered. */
-  count (frames: number, bytes: number): void
+  applyRateLimit (frames: number, bytes: number): void
   /** A complete text message. `bytes` is its length in UTF-8. */
   receiveText (text: string, bytes: number): void
   /** A complete binary message. `data` may be a view into a larger chunk. */
@@ -54,7 +54,7 @@ export interface TransportOwner extends SendQueueOwner {
   /** The peer violated the protocol, or parsing threw. `code` is the close code to send. */
   fail (error: Error, code: number): void
   /** The socket is closed. Called once, after all other calls. */
-  closed (): void
+  onSocketClosed (): void
 }
 
 // All sockets share one listener per event, which finds its transport under this key. Closures
@@ -175,7 +175,7 @@ export class SocketTransport implements FrameSink {
 
   // FrameSink: called by the parser
 
-  count (frames: number, bytes: number): void { this.#owner.count(frames, bytes) }
+  applyRateLimit (frames: number, bytes: number): void { this.#owner.applyRateLimit(frames, bytes) }
 
   receiveText (text: string, bytes: number): void {
     if (!this.#closeSent) this.#owner.receiveText(text, bytes)
@@ -216,7 +216,7 @@ export class SocketTransport implements FrameSink {
       return
     }
     this.#isParsing = true
-    this.#owner.appIo.batcher.beginRead()
+    this.#owner.io.batcher.beginRead()
     try {
       this.#owner.enter(this.#parseAll, this, chunk)
     } catch (error) {
@@ -225,7 +225,7 @@ export class SocketTransport implements FrameSink {
       this.#owner.fail(error as Error, closeCodes.internalError)
     } finally {
       this.#isParsing = false
-      this.#owner.appIo.batcher.endRead()
+      this.#owner.io.batcher.endRead()
     }
   }
 
@@ -253,7 +253,7 @@ export class SocketTransport implements FrameSink {
     this.#reportPeerEnded(closeCodes.abnormal, '')
     // Cleared last, because a close frame among those bytes starts the timer.
     this.#closeTimer?.stop()
-    this.#owner.closed()
+    this.#owner.onSocketClosed()
   }
 
   /** Parses a chunk, and the chunks that arrive meanwhile. */
@@ -310,7 +310,7 @@ export class SocketTransport implements FrameSink {
     const progress = {
       get bytesTaken () { return flushedBytes() < target ? queue.bytesTaken : -1 }
     }
-    const { loop } = this.#owner.appIo
+    const { loop } = this.#owner.io
     this.#closeTimer = new ProgressTimeout(progress, loop, ms, MAX_CLOSE_MS, () => {
       this.#owner.telemetry.timeouts.close++
       this.#socket.destroy()

@@ -16,7 +16,7 @@ export interface HandshakeOptions {
 }
 
 /** The subprotocol and compression settings that were negotiated for the 101 response. */
-export interface Agreement {
+export interface Negotiated {
   readonly subprotocol: string | null
   readonly deflate: Deflate | undefined
 }
@@ -116,7 +116,7 @@ function checkOrigin (
 export function negotiate (
   headers: IncomingHttpHeaders,
   options: HandshakeOptions
-): Agreement | Refusal {
+): Negotiated | Refusal {
   const subprotocol = selectSubprotocol(headers, options)
   if (subprotocol instanceof Error) return subprotocol
   const deflate = selectDeflate(headers, options)
@@ -156,11 +156,11 @@ const BROKEN_DEFLATE = /\bOS 15_[0-3](?!\d)|\bVersion\/15\.[0-3](?!\d)/
 function selectDeflate (
   headers: IncomingHttpHeaders,
   { compress }: HandshakeOptions
-): Agreement['deflate'] | Refusal {
+): Negotiated['deflate'] | Refusal {
   if (compress === false || BROKEN_DEFLATE.test(headers['user-agent'] ?? '')) return undefined
-  const agreement = negotiateDeflate(headers['sec-websocket-extensions'])
-  if (agreement === undefined) return undefined
-  if (agreement !== 'malformed') return { ...agreement, threshold: compress.threshold }
+  const negotiated = negotiateDeflate(headers['sec-websocket-extensions'])
+  if (negotiated === undefined) return undefined
+  if (negotiated !== 'malformed') return { ...negotiated, threshold: compress.threshold }
   return new FST_WEBSOCK_BAD_HANDSHAKE('Sec-WebSocket-Extensions must be a list of extensions')
 }
 

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { validateHeaderName, validateHeaderValue } from 'node:http'
 import type { FastifyReply } from 'fastify'
-import type { Agreement } from './handshake.ts'
+import type { Negotiated } from './handshake.ts'
 import type { Upgrade } from './upgrade.ts'
 
 /** The constant that is hashed with the key of the client (RFC 6455 §1.3). */
@@ -15,7 +15,7 @@ const GUID = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11'
  */
 export function switchProtocols (
   upgrade: Upgrade,
-  { subprotocol, deflate }: Agreement,
+  { subprotocol, deflate }: Negotiated,
   headerLines: readonly string[]
 ): boolean {
   const { socket, head, headers } = upgrade

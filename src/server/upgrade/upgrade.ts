@@ -6,10 +6,10 @@ import {
 } from 'node:http'
 import { PassThrough, type Duplex } from 'node:stream'
 import type { FastifyReply } from 'fastify'
-import { TimeLimit, type EventLoop, type TurnTask } from '../event-loop.ts'
+import { StallAwareTimeout, type EventLoop, type TurnTask } from '../event-loop.ts'
 import { FST_WEBSOCK_UPGRADE_TIMEOUT } from '../errors.ts'
 import type { Telemetry } from '../telemetry/telemetry.ts'
-import { copyHandshake, type Agreement, type Refusal } from './handshake.ts'
+import { copyHandshake, type Negotiated, type Refusal } from './handshake.ts'
 import { destroy } from './waiting-sockets.ts'
 
 export interface UpgradeTimeouts {
@@ -32,7 +32,7 @@ export interface UpgradeContext {
  * over. So this class times out slow hooks, forwards 'drain' to the response, and closes the socket
  * after a rejection. All changes that this library makes to Node's response objects are here.
  *
- * A successful upgrade calls `attachResponse`, `setRoute`, `admit`, `takeAgreement` and `accept`.
+ * A successful upgrade calls `attachResponse`, `setRoute`, `admit`, `takeNegotiated` and `accept`.
  */
 export class Upgrade implements TurnTask {
   /**
@@ -43,14 +43,14 @@ export class Upgrade implements TurnTask {
   readonly #app: UpgradeContext
   readonly #onEnd: () => void
   /** Set while the response that is being prepared is the 101. */
-  #agreement: Agreement | undefined
+  #negotiated: Negotiated | undefined
   #route = ''
   /** The code of the error that rejected the upgrade, for telemetry. */
   #errorCode = ''
   #timeouts: UpgradeTimeouts
   /** The response object that hooks and error handlers use before the 101. */
   #response: ServerResponse | undefined
-  #timer: TimeLimit | undefined
+  #timer: StallAwareTimeout | undefined
   #isOver = false
 
   constructor (
@@ -96,8 +96,8 @@ export class Upgrade implements TurnTask {
   }
 
   /** Marks the next response as the 101. Called when the request reaches the route's handler. */
-  admit (reply: FastifyReply, agreement: Agreement): void {
-    this.#agreement = agreement
+  admit (reply: FastifyReply, negotiated: Negotiated): void {
+    this.#negotiated = negotiated
     // Avoid `reply.code`: once it is called, Fastify ignores the status code of a later error.
     reply.raw.statusCode = 101
   }
@@ -105,19 +105,19 @@ export class Upgrade implements TurnTask {
   /** Undoes `admit`, because an error response is sent instead. */
   withdraw (reply: FastifyReply, error: Error): void {
     this.#errorCode = codeOf(error)
-    if (this.#agreement !== undefined && reply.statusCode === 101) reply.raw.statusCode = 200
-    this.#agreement = undefined
+    if (this.#negotiated !== undefined && reply.statusCode === 101) reply.raw.statusCode = 200
+    this.#negotiated = undefined
   }
 
   /**
    * Returns the negotiated settings if the current response is still the 101, and undefined if an
    * onSend hook has replaced it. Later calls return undefined.
    */
-  takeAgreement (reply: FastifyReply): Agreement | undefined {
-    const agreement = this.#agreement
-    this.#agreement = undefined
+  takeNegotiated (reply: FastifyReply): Negotiated | undefined {
+    const negotiated = this.#negotiated
+    this.#negotiated = undefined
     // A hook that wrote to `reply.raw` has changed the status too. The caller handles that case.
-    return reply.statusCode === 101 || reply.raw.headersSent ? agreement : undefined
+    return reply.statusCode === 101 || reply.raw.headersSent ? negotiated : undefined
   }
 
   /**
@@ -204,7 +204,7 @@ export class Upgrade implements TurnTask {
 
   #restartTimer (task: () => void, ms: number): void {
     this.#timer?.stop()
-    this.#timer = new TimeLimit(this.#app.loop, ms, task)
+    this.#timer = new StallAwareTimeout(this.#app.loop, ms, task)
   }
 
   readonly #onTimeout = (): void => {

@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream'
-import { TimeLimit } from '../event-loop.ts'
+import { StallAwareTimeout } from '../event-loop.ts'
 import type { UpgradeContext } from './upgrade.ts'
 
 /**
@@ -21,10 +21,10 @@ export class WaitingSockets {
    * Meanwhile it handles socket errors, because an unhandled TCP reset would crash the process.
    */
   add (socket: Duplex, onTimeout: () => void): () => void {
-    let timer: TimeLimit | undefined
+    let timer: StallAwareTimeout | undefined
     const setTimer = (ms: number): void => {
       timer?.stop()
-      timer = new TimeLimit(this.#app.loop, ms, () => {
+      timer = new StallAwareTimeout(this.#app.loop, ms, () => {
         release()
         onTimeout()
       })

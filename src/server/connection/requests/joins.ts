@@ -1,6 +1,6 @@
 import type { RequestRef } from '../../../wire/reply.ts'
 import { FST_WEBSOCK_TOO_MANY_JOINS } from '../../errors.ts'
-import { tagOf } from './protocol.ts'
+import { topicTagOf } from './protocol.ts'
 import type { Join, Scope } from './scope.ts'
 
 /**
@@ -39,7 +39,7 @@ export class Joins {
  */
 export function findFreeTag (topic: string, followers: Iterable<Scope>): string {
   const used = new Set(Array.from(followers, (scope) => scope.type === 'join' && scope.cursorTag))
-  const tag = tagOf(topic)
+  const tag = topicTagOf(topic)
   for (let copy = 0; copy < MAX_COPIES; copy++) {
     if (!used.has(`${tag}.${copy}`)) return `${tag}.${copy}`
   }

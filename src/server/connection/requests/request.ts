@@ -8,7 +8,7 @@ import type { RequestStartMessage } from '../../telemetry/channels.ts'
 import type { RequestOutcome } from '../../telemetry/request-meter.ts'
 import type { ConnectionCore } from '../core.ts'
 import type { Tasks } from '../tasks.ts'
-import { describeFailure, genericProblem, problemOf } from './problem.ts'
+import { describeFailure, genericProblem, toReplyError } from './problem.ts'
 import type { RequestHeader, RunningRequest } from './protocol.ts'
 import { Join, type Scope } from './scope.ts'
 import type { ScopedMembership } from './scoped-membership.ts'
@@ -94,10 +94,10 @@ export class Request implements RunningRequest {
   #report (error: unknown, callback: string): ReplyProblem {
     // An outage or a revocation is not the handler's fault, whatever it has thrown in response.
     const failure = this.#scope instanceof Join ? this.#scope.failure : undefined
-    if (failure !== undefined && error === failure) return problemOf(failure)
+    if (failure !== undefined && error === failure) return toReplyError(failure)
     const { problem, errors } = describeFailure(error, this.#connection.route.handler)
     for (const each of errors) this.#connection.report(each, callback)
-    return failure === undefined ? problem : problemOf(failure)
+    return failure === undefined ? problem : toReplyError(failure)
   }
 
   #sendError (problem: ReplyProblem, cause?: unknown): void {

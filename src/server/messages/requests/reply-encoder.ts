@@ -4,7 +4,7 @@ import type { RequestRef } from '../../../wire/reply.ts'
 import type { ReplyEncoder } from '../../connection/requests/protocol.ts'
 import { FST_WEBSOCK_UNSENDABLE } from '../../errors.ts'
 import { ignoreRejection, isThenable, messageOf } from '../../foreign-value.ts'
-import { exposeMarks } from '../../handler/events.ts'
+import { exposeFlags } from '../../handler/events.ts'
 import { buildCheck, Mismatch } from '../check.ts'
 import { buildEncode, type EncodeOptions } from '../encode.ts'
 import { buildStrip } from '../strip.ts'
@@ -79,7 +79,7 @@ function buildEncodeWithCodec (
   }
   const strip = buildStrip(schema, compilers)
   return (ref, value, joined) =>
-    encodeAsIs({ $reply: ref, ...joined, result: strip(exposeMarks(value)) })
+    encodeAsIs({ $reply: ref, ...joined, result: strip(exposeFlags(value)) })
 }
 
 /** Undefined counts as well, for `z.void()`. It has no JSON form, so null stands in for it. */

@@ -150,7 +150,7 @@ export class Feeds<Prepared> implements FeedOwner<Prepared> {
     this.#closeTimer = batch.length === 0
       ? undefined
       : setTimeout(() => this.#closeBatch(), batchIntervalMs).unref()
-    for (const follower of batch) follower.missed()
+    for (const follower of batch) follower.closeForMissedMessages()
   }
 
   /** Logs that a route's `send` schema or codec rejects a stored message. */

@@ -1,4 +1,4 @@
-import { markKeys, type PresenceDiff, type PresenceEntry } from '../../handler/events.ts'
+import { flagKeys, type PresenceDiff, type PresenceEntry } from '../../handler/events.ts'
 import { getOrAdd } from '../../maps.ts'
 import type { Replica, ReplicaOwner } from './replica.ts'
 import { idOf, type StoredEntry } from './stored-entry.ts'
@@ -106,9 +106,9 @@ export class PresenceView implements ReplicaOwner {
     }
     const { added, removed, transientKeys } = this.#classifyKeys(topic, changes.keys)
     return [
-      { topic, joins: markKeys(transient, 'first', transientKeys), leaves: [] },
-      { topic, joins: [], leaves: markKeys(transient, 'last', transientKeys) },
-      { topic, joins: markKeys(joins, 'first', added), leaves: markKeys(leaves, 'last', removed) }
+      { topic, joins: flagKeys(transient, 'first', transientKeys), leaves: [] },
+      { topic, joins: [], leaves: flagKeys(transient, 'last', transientKeys) },
+      { topic, joins: flagKeys(joins, 'first', added), leaves: flagKeys(leaves, 'last', removed) }
     ].filter((diff) => diff.joins.length > 0 || diff.leaves.length > 0)
   }
 

@@ -22,7 +22,7 @@ interface Chunk {
  * An object and a Buffer for each publication would take several times the size of a small payload,
  * so a limit on payload bytes would not bound memory.
  */
-export class Backlog {
+export class PublicationBuffer {
   readonly #chunks: Chunk[] = []
   /** The memory of all chunks. */
   bytes = 0

@@ -2,12 +2,12 @@ import { isAnyArrayBuffer, isMap, isProxy, isSet } from 'node:util/types'
 import type { ConnectionCore } from './core.ts'
 import type { ConnectionItem } from './dispatch.ts'
 
-export interface InfoBacklogOwner extends ConnectionCore {
+export interface InfoMemoryLimitOwner extends ConnectionCore {
   closeSlowPeer (bufferedBytes: number): void
 }
 
 /**
- * The backlog's limit, as a multiple of `maxBufferedBytes` or `maxMailboxBytes`, whichever is
+ * The limit, as a multiple of `maxBufferedBytes` or `maxMailboxBytes`, whichever is
  * larger. It is generous because sizes are estimates, and because a healthy client falls behind too
  * during a burst or a large download.
  */
@@ -31,15 +31,15 @@ const BYTES_PER_VALUE = 16
  * client's access. So this class estimates the size of each info that arrives in that state. Other
  * infos are never measured.
  */
-export class InfoBacklog {
-  readonly #connection: InfoBacklogOwner
+export class InfoMemoryLimit {
+  readonly #connection: InfoMemoryLimitOwner
   readonly #maxBytes: number
   /** The estimated size of the measured infos that are still queued. */
   #bytes = 0
   /** The objects that have been counted, so that one which several infos share counts once. */
   #counted = new WeakSet<object>()
 
-  constructor (connection: InfoBacklogOwner) {
+  constructor (connection: InfoMemoryLimitOwner) {
     const { maxBufferedBytes, maxMailboxBytes } = connection.limits
     this.#connection = connection
     this.#maxBytes = LIMIT_FACTOR * Math.max(maxBufferedBytes, maxMailboxBytes)
@@ -51,7 +51,7 @@ export class InfoBacklog {
     this.#bytes += bytes
     item.onDeliver = () => this.#remove(bytes)
     // At the end of the tick, so that no callback runs inside the call that posted the info.
-    if (this.#bytes > this.#maxBytes) this.#connection.appIo.loop.atEndOfTick(this)
+    if (this.#bytes > this.#maxBytes) this.#connection.io.loop.atEndOfTick(this)
   }
 
   #remove (bytes: number): void {

@@ -22,7 +22,7 @@ const MAX_BACKOFF_MS = 30_000
 /** How long a closing app waits for the broker. */
 const STOP_TIMEOUT_MS = 5_000
 
-interface OutboxOptions {
+interface RetryingWriterOptions {
   /** The name of this node, under which the log records its sequence numbers. */
   readonly node: string
   readonly bridge: Pick<Bridge, 'isDown' | 'stats' | 'useLog'>
@@ -39,8 +39,8 @@ interface OutboxOptions {
  * Buffers the messages of this process until the engine's log has confirmed them. It retries with
  * the same sequence numbers, so each message is stored once and in call order. See README.md.
  */
-export class Outbox implements Writer<OutgoingEntry> {
-  readonly #options: OutboxOptions
+export class RetryingWriter implements Writer<OutgoingEntry> {
+  readonly #options: RetryingWriterOptions
   /** The queues that have messages, by the topic's name at the engine. */
   readonly #queues = new Map<string, TopicQueue>()
   readonly #retryMatcher: RetryMatcher
@@ -54,7 +54,7 @@ export class Outbox implements Writer<OutgoingEntry> {
 
   readonly #isBrokerDown = (): boolean => this.#options.bridge.isDown
 
-  constructor (options: OutboxOptions) {
+  constructor (options: RetryingWriterOptions) {
     this.#options = options
     this.#retryMatcher = new RetryMatcher(options.logger)
   }
@@ -80,13 +80,13 @@ export class Outbox implements Writer<OutgoingEntry> {
   /** Queues a message, unless one with its id is queued. Returns undefined if it is lost. */
   #enqueue ({ config, payload, dedupKey }: OutgoingEntry): PendingAppend | undefined {
     const existingQueue = this.#queues.get(config.name)
-    const duplicate = dedupKey === undefined ? undefined : existingQueue?.findByMark(dedupKey)
+    const duplicate = dedupKey === undefined ? undefined : existingQueue?.findByDedupKey(dedupKey)
     if (duplicate !== undefined) return duplicate
     const queueBytes = existingQueue === undefined ? QUEUE_OVERHEAD_BYTES : 0
     if (!this.#reserve(payload.length + PENDING_OVERHEAD_BYTES + queueBytes)) return undefined
     const pending: PendingAppend = {
       number: ++this.#lastNumber,
-      mark: dedupKey,
+      dedupKey,
       payload,
       queuedAt: performance.now(),
       outcome: undefined,

@@ -1,7 +1,7 @@
-import { markEntry, type PresenceDiff, type PresenceEntry } from '../server/handler/events.ts'
+import { flagEntry, type PresenceDiff, type PresenceEntry } from '../server/handler/events.ts'
 
 /** Adds `first` and `last` to the presence diffs that a test writes by hand, as a node would. */
-export class PresenceMarks {
+export class PresenceFlags {
   /** The entries that earlier diffs have added, by topic. */
   readonly #simulated = new Map<string, readonly PresenceEntry[]>()
 
@@ -14,8 +14,8 @@ export class PresenceMarks {
     const unchanged = [...simulated, ...real.filter(isUnchanged)]
     return {
       topic,
-      joins: mark('first', joins, [...unchanged, ...leaves]),
-      leaves: mark('last', leaves, [...unchanged, ...joins])
+      joins: flag('first', joins, [...unchanged, ...leaves]),
+      leaves: flag('last', leaves, [...unchanged, ...joins])
     }
   }
 }
@@ -25,13 +25,13 @@ function identityOf ({ address, key }: PresenceEntry): string {
 }
 
 /** Sets the field to true for the first entry of each key that none of the `others` has. */
-function mark (
+function flag (
   field: 'first' | 'last', entries: readonly PresenceEntry[], others: readonly PresenceEntry[]
 ): PresenceEntry[] {
   const keys = new Set(others.map(({ key }) => key))
   return entries.map((entry) => {
     const isOnlyEntry = !keys.has(entry.key)
     keys.add(entry.key)
-    return field in entry ? entry : markEntry(entry, field, isOnlyEntry)
+    return field in entry ? entry : flagEntry(entry, field, isOnlyEntry)
   })
 }

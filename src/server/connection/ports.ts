@@ -19,12 +19,12 @@ import type { SystemMessage } from '../handler/events.ts'
 export interface TopicMember {
   readonly id: string
   readonly route: RouteContext
-  offer (info: unknown, topic?: string): boolean
+  postInfo (info: unknown, topic?: string): boolean
   broadcast (message: PreparedMessage, topic: string): void
   notify (message: SystemMessage): boolean
-  take (message: PreparedMessage): boolean
+  sendIfReady (message: PreparedMessage): boolean
   drained (): Promise<boolean>
-  missed (): void
+  closeForMissedMessages (): void
 }
 
 /** One connection's read position in a kept topic (a topic with message history). */
@@ -98,7 +98,7 @@ export interface RouteContext {
   /** The callback that a data message reaches first. */
   readonly firstCallback: 'guard' | 'handleIn'
   /** Whether a frame may contain several messages. If so, each becomes its own mailbox item. */
-  readonly takesParts: boolean
+  readonly hasBatchingCodec: boolean
   /** False if the text ping could be a valid message in the route's codec. */
   readonly answersTextPing: boolean
   /** Encodes a message as a frame. Throws when it cannot be sent. */
@@ -123,7 +123,7 @@ export interface RouteContext {
   readonly checkInfo: ((info: unknown) => unknown) | undefined
   readonly topics: Topics
   /** The write batcher and the event loop tasks, which all connections of the app share. */
-  readonly appIo: AppIo
+  readonly io: AppIo
   readonly telemetry: RouteTelemetry
   /** Called once for each connection, when its socket is closed. */
   readonly onSocketClosed: (connection: ConnectionOptions) => void

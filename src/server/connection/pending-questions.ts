@@ -5,7 +5,7 @@ import {
 import type { ConnectionCore } from './core.ts'
 import type { OutgoingFrame } from '../../wire/frame.ts'
 
-export interface RequestsOwner extends ConnectionCore {
+export interface QuestionsOwner extends ConnectionCore {
   readonly delivered: number
   sendFrames (frames: OutgoingFrame): boolean
   workEnded (): void
@@ -15,8 +15,8 @@ export interface RequestsOwner extends ConnectionCore {
  * The server's pending requests to one client (`ws.ask`). Responses bypass the mailbox: they would
  * be queued behind the callback that awaits them, which would deadlock.
  */
-export class ClientRequests {
-  readonly #connection: RequestsOwner
+export class PendingQuestions {
+  readonly #connection: QuestionsOwner
   readonly #questions: Questions
   readonly #prefix: string
   /**
@@ -33,11 +33,11 @@ export class ClientRequests {
   /** The error that every request rejects with once the connection is closing. */
   #closedError: Error | undefined
 
-  constructor (connection: RequestsOwner) {
+  constructor (connection: QuestionsOwner) {
     this.#connection = connection
-    this.#questions = new Questions(connection.appIo.loop)
+    this.#questions = new Questions(connection.io.loop)
     this.#prefix = prefixOf(connection.id)
-    this.#canSearchText = !connection.route.takesParts
+    this.#canSearchText = !connection.route.hasBatchingCodec
   }
 
   /** The number of requests without a response. */
@@ -83,10 +83,10 @@ export class ClientRequests {
     if (this.#canSearchText && typeof frame === 'string' && !frame.includes(this.#prefix)) {
       return false
     }
-    const { mailbox, route: { firstCallback, questions, takesParts } } = this.#connection
+    const { mailbox, route: { firstCallback, questions, hasBatchingCodec } } = this.#connection
     const parts = questions.split(frame)
     const others = parts?.filter(({ message }) => !this.#settle(message))
-    if (!takesParts || others === undefined) return others?.length !== parts?.length
+    if (!hasBatchingCodec || others === undefined) return others?.length !== parts?.length
     for (const input of others) {
       // The last message carries the frame's size, because the frame is in memory until then.
       mailbox.post({ callback: firstCallback, bytes: input === others.at(-1) ? bytes : 0, input })

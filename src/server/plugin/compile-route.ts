@@ -1,6 +1,6 @@
 import { createHash, randomUUID } from 'node:crypto'
 import type { FastifyInstance } from 'fastify'
-import type { RouteContext } from '../connection/route-context.ts'
+import type { RouteContext } from '../connection/ports.ts'
 import type { AnyHandler } from '../handler/handler.ts'
 import { buildCalls } from '../connection/dispatch.ts'
 import { warnOnce } from '../connection/log.ts'
@@ -88,7 +88,7 @@ function buildFor (
       schemaHash,
       checkInfo,
       calls: buildCalls(handler, messages, (ws) => warnOnce(shared, () => ws.log, 'info')),
-      takesParts: check !== undefined && codec.decodeAll !== undefined,
+      hasBatchingCodec: check !== undefined && codec.decodeAll !== undefined,
       answersTextPing: json || codec.opcode === 'binary'
     }
   }
@@ -101,7 +101,7 @@ function depthLimitOf ({ options }: MountedRoute, encodesMessages: boolean): Dep
 }
 
 type Shared = Pick<RouteContext,
-  'url' | 'server' | 'warned' | 'handler' | 'limits' | 'firstCallback' | 'topics' | 'appIo' |
+  'url' | 'server' | 'warned' | 'handler' | 'limits' | 'firstCallback' | 'topics' | 'io' |
   'telemetry' | 'onSocketClosed' | 'onGone'>
 
 /** Builds the members that depend on neither the schemas nor the codec. */
@@ -117,7 +117,7 @@ function buildShared (
     limits: options,
     firstCallback: handler.guard === undefined ? 'handleIn' : 'guard',
     topics: plugin.topics,
-    appIo: plugin.appIo,
+    io: plugin.io,
     telemetry: plugin.telemetry.routeOf(declared.url),
     onSocketClosed: (connection) => plugin.registry.socketClosed(connection),
     onGone: (connection) => plugin.registry.delete(connection)
