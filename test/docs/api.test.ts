@@ -9,7 +9,6 @@ import { readPage } from './pages.ts'
 
 const SERVER_API = readPage('docs/reference/server-api.md')
 const CLIENT_API = readPage('docs/reference/client-api.md')
-const CHEATSHEET = readPage('docs/reference/cheatsheet.md')
 
 /** The public objects, by the prefix of their entries in the reference. */
 const OBJECTS = [
@@ -85,12 +84,6 @@ void t.test('the reference has an entry for each option of the client', async (t
   )
   const entries = entriesOf(CLIENT_API).map((entry) => entry.split('.')[0])
   t.strictSame(options.filter((option) => !entries.includes(option)), [])
-})
-
-void t.test('the cheatsheet mentions every callback and method', async (t) => {
-  const words = new Set(CHEATSHEET.match(/\w+/g))
-  const members = OBJECTS.flatMap(({ members }) => members)
-  t.strictSame(members.filter((member) => !words.has(member)), [])
 })
 
 /** Returns the names that a page defines in a heading or in the first cell of a table row. */

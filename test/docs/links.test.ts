@@ -4,7 +4,7 @@ import t from 'tap'
 import { linksOf, PACKED_PAGES, readPage, ROOT } from './pages.ts'
 
 void t.test('links lead to existing files and headings', async (t) => {
-  const broken = PACKED_PAGES.flatMap((page) => linksOf(page)
+  const broken = [...PACKED_PAGES, 'CONTRIBUTING.md'].flatMap((page) => linksOf(page)
     .filter(({ path, anchor }) => !exists(path, anchor))
     .map(({ path, anchor }) => `${page}: ${path}#${anchor}`))
   t.strictSame(broken, [])

@@ -30,7 +30,7 @@ export function tableUnder (heading: string, page: string): string[][] {
 }
 
 /** Returns the cells of the first table in some Markdown, without its header. */
-export function firstTable (text: string): string[][] {
+function firstTable (text: string): string[][] {
   const table = /(?:^\|.*\n)+/m.exec(`${text}\n`)?.[0] ?? ''
   return table.trimEnd().split('\n').slice(2).map(cellsOf)
 }

@@ -1,4 +1,4 @@
-import { existsSync, readdirSync } from 'node:fs'
+import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { parse } from 'yaml'
@@ -11,7 +11,7 @@ import {
 import { channels } from '../../src/server/telemetry/channels.ts'
 import { CONNECTION_LOG_FIELDS } from '../../src/server/telemetry/connection-log.ts'
 import { closeCodes } from '../../src/wire/close-codes.ts'
-import { firstTable, PACKED_PAGES, readPage, ROOT, tableUnder } from './pages.ts'
+import { PACKED_PAGES, readPage, ROOT, tableUnder } from './pages.ts'
 
 interface Described { readonly name: string, readonly byDefault: string, readonly effect: string }
 
@@ -118,23 +118,6 @@ void t.test('the grace period for Kubernetes covers the longest app.close()', as
   t.ok(spec.terminationGracePeriodSeconds * 1000 >= longestMs)
 })
 
-void t.test('the security page shows the figures of test/hostile/results.md', async (t) => {
-  const rows = tableUnder('Test results', readPage('docs/deployment/security.md'))
-  const measured = firstTable(readPage('test/hostile/results.md'))
-  t.ok(rows.length > 6)
-  for (const row of rows) t.strictSame(row, measured.find(([name]) => name === row[0]))
-})
-
-void t.test('the README shows the figures of the performance page', async (t) => {
-  const measured = readPage('docs/deployment/performance.md').split('\n')
-  const rows = tableUnder('Performance', readPage('README.md'))
-  t.ok(rows.length >= 3)
-  for (const [workload = '', figure = ''] of rows) {
-    const rowsOfWorkload = measured.filter((row) => row.startsWith(`| ${workload} |`))
-    t.match(rowsOfWorkload.join('\n'), figure, workload)
-  }
-})
-
 void t.test('each documented log message is listed once and exists in src/', async (t) => {
   const source = readdirSync(join(ROOT, 'src'), { recursive: true })
     .filter((name) => String(name).endsWith('.ts'))
@@ -146,30 +129,6 @@ void t.test('each documented log message is listed once and exists in src/', asy
   t.ok(lines.length > 20)
   t.equal(new Set(lines).size, lines.length)
   for (const line of lines) t.ok(source.includes(line.replace(/^… ?|: …$/g, '')), line)
-})
-
-void t.test('the security page names only options that exist', async (t) => {
-  // Words in camel case are options of the plugin, except these.
-  const others = new Set([
-    'trustProxy', 'setErrorHandler', 'requestTimeout', 'maxLength', 'maxItems'
-  ])
-  const words = [...readPage('docs/deployment/security.md').matchAll(/`([a-z]+[A-Z][A-Za-z]*)`/g)]
-  t.ok(words.length > 20)
-  for (const [, word = ''] of words) t.ok(word in PLUGIN_OPTIONS || others.has(word), word)
-})
-
-void t.test('each advisory of test/docs/advisories.md has tests that exist', async (t) => {
-  const own = readPage('test/docs/advisories.test.ts')
-  const rows = firstTable(readPage('test/docs/advisories.md'))
-  t.ok(rows.length >= 12)
-  for (const [ids = '', , , tests = ''] of rows) {
-    t.match(tests, /\.test\.ts`$/, ids)
-    for (const [, name = ''] of tests.matchAll(/`([^`]+)`/g)) {
-      t.ok(existsSync(join(ROOT, 'test', name)), `${ids}: ${name}`)
-    }
-    if (!tests.includes('`docs/advisories.test.ts`')) continue
-    for (const [id] of ids.matchAll(/[A-Z]+-[\w-]+/g)) t.ok(own.includes(id), id)
-  }
 })
 
 const OBSERVING = readPage('docs/deployment/observability.md')

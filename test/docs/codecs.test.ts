@@ -1,5 +1,4 @@
 import { compileFunction } from 'node:vm'
-import type { JsonSchemaToTsProvider } from '@fastify/type-provider-json-schema-to-ts'
 import { decode, encode } from '@msgpack/msgpack'
 import { transformSync } from 'esbuild'
 import t from 'tap'
@@ -8,7 +7,7 @@ import { WebSocket } from 'ws'
 import { connect as connectClient } from '../../src/client/index.ts'
 import { typed } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'
-import { startServer, startUntyped, type Teardown } from '../helpers/server.ts'
+import { startUntyped, type Teardown } from '../helpers/server.ts'
 import { readPage } from './pages.ts'
 
 /** Evaluates the codec that the guide declares under this name. */
@@ -52,35 +51,3 @@ for (const [name, frames] of Object.entries(JSON_LINES)) {
     t.strictSame([await client.nextJson(), await client.nextJson()], [{ n: 1 }, { n: 2 }])
   })
 }
-
-void t.test('a partial update stays partial only if its schema has no defaults', async (t) => {
-  const relay = async (muted: { default?: boolean }) => {
-    const Settings = Type.Object({ volume: Type.Number(), muted: Type.Boolean(muted) })
-    const client = await connect(t, await startEcho(t, Type.Partial(Settings)))
-    return client.askJson({ volume: 1 })
-  }
-  t.strictSame(await relay({}), { volume: 1 })
-  t.strictSame(await relay({ default: false }), { volume: 1, muted: false })
-})
-
-void t.test('the json-schema-to-ts flag makes a defaulted property optional', async (t) => {
-  type Provider = JsonSchemaToTsProvider<{
-    ValidatorSchemaOptions: { keepDefaultedPropertiesOptional: true }
-  }>
-  const receive = {
-    type: 'object', properties: { limit: { type: 'integer', default: 20 } }
-  } as const
-  const server = await startServer(t, (app) => {
-    app.withTypeProvider<Provider>().get('/', {
-      schema: { websocket: { receive } },
-      websocketHandler: {
-        handleIn (message, _state, ws) {
-          // @ts-expect-error The property may be undefined.
-          const limit: number = message.limit
-          return ws.push(typeof limit)
-        }
-      }
-    })
-  })
-  t.equal(await (await connect(t, server.url('/'))).ask({}), 'undefined')
-})

@@ -4,7 +4,7 @@ import { connect, type Client } from '../helpers/client.ts'
 import { connectRaw, handshake, openRaw, wireUntilClose } from '../helpers/raw.ts'
 import { echo, startRoute, startServer } from '../helpers/server.ts'
 import { gate } from '../helpers/until.ts'
-import { VIOLATIONS } from '../hostile/violations.ts'
+import { VIOLATIONS } from './violations.ts'
 
 // Regression tests for the advisories in advisories.md, whose ids are in the titles.
 

@@ -1,0 +1,25 @@
+import t from 'tap'
+import { readPage } from './pages.ts'
+
+interface Manifest {
+  version: string
+  packages: Record<string, Manifest>
+  peerDependencies: unknown
+}
+
+const manifest = JSON.parse(readPage('package.json')) as Manifest
+
+void t.test('package.json, package-lock.json and CHANGELOG.md have the same version', async (t) => {
+  const lock = JSON.parse(readPage('package-lock.json')) as Manifest
+  const [, newest] = /^## (\S+)/m.exec(readPage('CHANGELOG.md')) ?? []
+  const { version, peerDependencies } = manifest
+  t.strictSame([lock.version, lock.packages['']?.version, newest], [version, version, version])
+  t.strictSame(lock.packages['']?.peerDependencies, peerDependencies)
+})
+
+void t.test('the install commands name the tarball of this version', async (t) => {
+  for (const page of ['README.md', 'docs/getting-started/tutorial.md']) {
+    const names = readPage(page).match(/fastify-websock-[\w.-]+\.tgz/g)
+    t.strictSame(names, [`fastify-websock-${manifest.version}.tgz`], page)
+  }
+})
