@@ -32,14 +32,16 @@ export async function drain (
   for (let from = 0; from < connections.length; from += batchSize) {
     if (from > 0) await wait(batchIntervalMs)
     if (signal.aborted) break
-    for (const connection of connections.slice(from, from + batchSize)) connection.shutDown(code)
+    for (const { termination } of connections.slice(from, from + batchSize)) {
+      termination.shutDown(code)
+    }
   }
   await wait(timeoutMs)
   clearTimeout(timer)
   const remaining = [...registry.values()]
   for (const connection of remaining) {
     // A connection whose callback hangs, or whose batch was not reached, has no close frame yet.
-    connection.shutDownNow({ code, reason: '' })
+    connection.termination.shutDownNow({ code, reason: '' })
     connection.transport.destroy()
   }
   await allClosed
