@@ -29,10 +29,18 @@ export interface TopicMember {
 
 /** One connection's read position in a kept topic (a topic with message history). */
 export interface Cursor {
-  /** Resolves where to resume: after the client's position, or at the `last` newest messages. */
-  find (positions: string, last: number): Promise<Followed>
+  /**
+   * Resolves where to resume: after the client's position, or at the `last` newest messages.
+   * `waitedMs` shortens the time for which it waits for an unavailable broker.
+   */
+  find (positions: string, last: number, waitedMs?: number): Promise<Followed>
   /** Starts sending the replayed messages, and then live ones. */
   start (): void
+  /**
+   * Resolves when it has sent every message that is stored now, or has been ended. Rejects if the
+   * history cannot be read, or lacks its next message.
+   */
+  flush (): Promise<void>
   /** Whether it is still catching up with the history. */
   isReplaying (): boolean
   end (): void
@@ -48,6 +56,12 @@ export interface Topics extends RefTarget {
   /** Stores and broadcasts a message. Rejects if the broker does not confirm it in time. */
   append (topic: KeptTopic, message: unknown, id: AppendOptions['id']): Promise<Position>
   subscriptionReady (topic: string, connection: TopicMember): Promise<boolean>
+  /** Whether the broker has confirmed a topic that has subscribers on this node. */
+  isReady (topic: string): boolean
+  /** For how long the broker has been unavailable. 0 while it is connected, and during startup. */
+  readonly outageMs: number
+  /** Returns the topic to subscribe to for the `endJoins` of a kept topic. It carries only that. */
+  endTopicOf (topic: KeptTopic): string
   /**
    * Posts an info to every subscriber except the connection whose id is `except`. Throws if the
    * engine cannot serialize it.

@@ -77,6 +77,8 @@ export class RetryingWriter implements Writer<OutgoingEntry> {
     return pending && this.#queues.get(entry.config.name)?.waitForOutcome(pending)
   }
 
+  flush (name: string): Promise<boolean> | undefined { return this.#queues.get(name)?.waitForAll() }
+
   /** Queues a message, unless one with its id is queued. Returns undefined if it is lost. */
   #enqueue ({ config, payload, dedupKey }: OutgoingEntry): PendingAppend | undefined {
     const existingQueue = this.#queues.get(config.name)
