@@ -5,6 +5,7 @@ import type { TickTask } from '../event-loop.ts'
 import { deflateMessage, type Deflate } from '../protocol/deflate.ts'
 import { FIRST_BYTES, RSV1 } from '../protocol/frame-header.ts'
 import type { OutgoingFrame } from '../../wire/frame.ts'
+import { buildAnnouncement } from './announcement.ts'
 import { PreparedBatch } from './prepared-batch.ts'
 import { PreparedMessage } from './prepared-message.ts'
 import { countTaken, ProgressTimeout, SLOW_PEER_MS } from './progress.ts'
@@ -62,6 +63,8 @@ export class SendQueue implements BatchWriter, TickTask {
   /** The number of incomplete writes that were queued behind other writes. */
   #pendingWrites = 0
   #unreadPongs = 0
+  /** The peer sends text pings over a network, so large messages are announced to it. */
+  #announcesLargeMessages = false
   #writeCallback: WriteCallback | undefined
   #drainWaiters: Array<(drained: boolean) => void> | undefined
 
@@ -213,6 +216,7 @@ export class SendQueue implements BatchWriter, TickTask {
    */
   pong (data: Buffer | string): void {
     if (!this.#open) return
+    if (typeof data === 'string') this.#announcesLargeMessages = this.socket instanceof Socket
     if (this.socket.writableLength > 0) {
       if (++this.#unreadPongs > MAX_UNREAD_PONGS) return this.#owner.pongsUnread()
       this.socket.write('', () => { this.#unreadPongs-- })
@@ -371,8 +375,18 @@ export class SendQueue implements BatchWriter, TickTask {
     const { deflate } = this
     const deflates = deflate !== undefined && opcode !== 'ping' &&
       Buffer.byteLength(data) >= deflate.threshold
-    if (!deflates) this.#addFrame(FIRST_BYTES[opcode], data)
-    else this.#addFrame(FIRST_BYTES[opcode] | RSV1, deflateMessage(data, deflate.windowBits))
+    const payload = deflates ? deflateMessage(data, deflate.windowBits) : data
+    if (this.#announcesLargeMessages) this.#announce(Buffer.byteLength(payload))
+    this.#addFrame(deflates ? FIRST_BYTES[opcode] | RSV1 : FIRST_BYTES[opcode], payload)
+  }
+
+  /** Tells the peer that its pongs will be late, if the message that follows is large. */
+  #announce (messageBytes: number): void {
+    const announcement = buildAnnouncement(messageBytes)
+    if (announcement === undefined) return
+    // Not batched: starting a batch may run application code, which a broadcast must not do.
+    this.flush()
+    this.write(announcement)
   }
 
   /** Adds a frame to the batch, after the broadcasts that preceded it. */
@@ -386,6 +400,7 @@ export class SendQueue implements BatchWriter, TickTask {
 
   /** Adds a shared frame, by reference where possible. */
   #addPrepared (frame: PreparedBatch): void {
+    if (this.#announcesLargeMessages) this.#announce(frame.length)
     const { batcher, loop } = this.#owner.io
     const hasOwnBatch = batcher.lengthOf(this) > 0
     const isSocket = this.socket instanceof Socket
