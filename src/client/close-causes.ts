@@ -40,15 +40,13 @@ export function suggestsBadMessage ({ code }: ConnectionEnd): boolean {
 }
 
 /**
- * Explains a close that rejects a message permanently. Undefined for any other close, including
- * 1011: a handler that has crashed once may succeed the next time.
+ * True for a close that rejects a message permanently. 1011 is not one: a handler that has crashed
+ * once may succeed the next time.
  */
-export function explainRejection ({ code }: ConnectionEnd): string | undefined {
-  if (code === MESSAGE_TOO_BIG) {
-    return 'the server closed with 1009, message too big; raise its maxMessageBytes'
-  }
-  if (code === INVALID_PAYLOAD) {
-    return 'the server closed with 1007, invalid payload; set the codec option to match the server'
-  }
-  return undefined
+export function rejectsMessage ({ code }: ConnectionEnd): boolean {
+  return code === INVALID_PAYLOAD || code === MESSAGE_TOO_BIG
+}
+
+export function isMessageTooBig ({ code }: ConnectionEnd): boolean {
+  return code === MESSAGE_TOO_BIG
 }

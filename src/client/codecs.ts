@@ -27,6 +27,12 @@ export class Codecs {
     this.#current = Math.max(0, this.protocols?.indexOf(protocol) ?? 0)
   }
 
+  /** False for a custom text codec, because a route with one would try to decode a text ping. */
+  get allowsTextPing (): boolean {
+    const codec = this.#codecs[this.#current] as AnyCodec
+    return codec === plainJson || codec.opcode === 'binary'
+  }
+
   /** Throws what a codec throws. */
   encode (message: unknown): Encodings {
     return this.#codecs.map((codec) => toOwnPayload(codec.encode(message)))
@@ -62,9 +68,13 @@ function toOwnPayload (output: string | ArrayBufferView | ArrayBuffer | undefine
   return bytes.slice()
 }
 
+/** In UTF-8, per UTF-16 code unit. */
+export const MAX_BYTES_PER_CHARACTER = 3
+const NON_ASCII = /[\u0080-\uffff]/
+
 /** Returns the size in bytes, of text as UTF-8. There is no `TextEncoder` in jsdom. */
 export function byteLength (payload: Payload): number {
-  if (typeof payload !== 'string') return payload.length
+  if (typeof payload !== 'string' || !NON_ASCII.test(payload)) return payload.length
   let bytes = 0
   for (let index = 0; index < payload.length; index++) {
     const unit = payload.charCodeAt(index)

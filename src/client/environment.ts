@@ -1,12 +1,19 @@
 import type { WebSocketConstructor } from './types.ts'
 
+interface PageEventTarget {
+  addEventListener? (
+    type: string,
+    listener: (event: { readonly persisted?: boolean }) => void,
+    options: { signal: AbortSignal }
+  ): void
+}
+
 /** The globals that some of browsers, Node, React Native and jsdom lack. */
-interface Environment {
+interface Environment extends PageEventTarget {
   readonly WebSocket?: WebSocketConstructor
   readonly crypto?: { getRandomValues (random: Uint32Array): Uint32Array }
-  readonly document?: { readonly hidden: boolean }
+  readonly document?: PageEventTarget & { readonly hidden: boolean }
   readonly navigator?: { readonly onLine?: boolean }
-  addEventListener? (type: string, listener: () => void, options: { signal: AbortSignal }): void
 }
 
 export const environment: Environment = globalThis as Environment

@@ -1,89 +1,117 @@
 import { STABLE_CONNECTION_MS } from './backoff.ts'
-import { suggestsBadMessage } from './close-causes.ts'
+import { isMessageTooBig, rejectsMessage, suggestsBadMessage } from './close-causes.ts'
+import type { Codecs } from './codecs.ts'
 import { startTimer, type Timer } from './environment.ts'
 import type { OutgoingMessage } from './outgoing-message.ts'
 import type { ConnectionEnd } from './types.ts'
+import { Unanswered } from './unanswered.ts'
+
+/**
+ * No server limits all messages to less than this. When every message was smaller, a 1009 came from
+ * a handler with a rule of its own, and the sizes prove nothing.
+ */
+const MIN_SIZE_LIMIT_BYTES = 100
+
+/**
+ * - `off`: messages are sent together.
+ * - `in-turns`: a resend waits until nothing awaits a response. New requests may follow it.
+ * - `alone`: as `in-turns`, but nothing follows a resend until it is answered.
+ */
+type Mode = 'off' | 'in-turns' | 'alone'
 
 /**
  * Keeps a poison message, one that makes the server close the connection, from failing others.
  *
  * A close frame does not say which message caused it. So after a close with 1007, 1009 or 1011,
- * unanswered messages are resent one at a time, until a connection has lasted five seconds. A
- * message is blamed only if it was the sole unanswered message of a connection.
+ * unanswered messages are resent one at a time, until a connection has lasted five seconds.
  *
- * Example with three requests, of which B is too big:
+ * - After 1009 the largest unanswered message is blamed: if any exceeds the limit, that one does.
+ * - After 1007 a message is blamed if it was the only unanswered one, or was resent alone.
+ * - After 1011 none is blamed, because a handler that has crashed once may succeed the next time.
  *
- *     connection 1: A, B, C are sent. Close 1009. Three are unanswered, so none is blamed.
- *     connection 2: A is sent and answered. B is sent. Close 1009. B is blamed, and rejects.
+ * Example with three requests, of which the server cannot decode B:
+ *
+ *     connection 1: A, B, C are sent. Close 1007. Three are unanswered, so none is blamed.
+ *     connection 2: A is sent and answered. B is sent. Close 1007. B is blamed, and rejects.
  *     connection 3: C is sent and answered.
- *
- * One-way messages get no response, but can be poison too. A server reads messages in order, so
- * one counts as answered when a request that was sent after it is answered.
  */
 export class Isolation {
+  readonly #codecs: Codecs
   readonly #onEnd: () => void
-  #isActive = false
+  #mode: Mode = 'off'
   #endTimer: Timer | undefined
-  /** Requests and joins that await a response, each with `#oneWaySent` at its sending. */
-  readonly #inFlight = new Map<OutgoingMessage, number>()
-  /** The number of one-way messages on this connection, and how many of them count as answered. */
-  #oneWaySent = 0
-  #oneWayAnswered = 0
-  /** True while a resent message awaits its response. */
-  #isResendInFlight = false
+  #unanswered: Unanswered
+  /** The resent message that awaits its response, unless the mode is `off`. */
+  #resend: OutgoingMessage | undefined
 
   /** `onEnd` is called when the messages that were held back may be sent. */
-  constructor (onEnd: () => void) {
+  constructor (codecs: Codecs, onEnd: () => void) {
+    this.#codecs = codecs
     this.#onEnd = onEnd
+    this.#unanswered = new Unanswered(codecs)
   }
 
   /** True when no request or join awaits a response. */
   get isIdle (): boolean {
-    return this.#inFlight.size === 0
+    return !this.#unanswered.awaitsResponse
   }
 
-  /** Returns false when the message has to wait, because a resent message must travel alone. */
-  allows (message: OutgoingMessage): boolean {
-    if (!this.#isActive || this.isIdle) return true
-    return !message.isResend && !this.#isResendInFlight
+  /**
+   * Returns false when the message that is next in order has to wait. `isRequestQueued` is true
+   * when a request or a join would have to wait with it.
+   */
+  allows (message: OutgoingMessage, isRequestQueued: boolean): boolean {
+    if (this.#mode === 'off' || this.isIdle) return true
+    if (message.isResend) return false
+    if (!this.#resend) return true
+    if (this.#mode === 'alone') return false
+    // If the resend closes the connection again, a one-way message is lost without notice. So it
+    // waits, unless that delays a response.
+    return message.expectsResponse === true || isRequestQueued
   }
 
   sent (message: OutgoingMessage): void {
-    if (message.expectsResponse) this.#inFlight.set(message, this.#oneWaySent)
-    else this.#oneWaySent++
-    if (message.isResend) this.#isResendInFlight = true
+    this.#unanswered.add(message)
+    if (message.isResend && this.#mode !== 'off') this.#resend = message
   }
 
   /** Stops waiting for a response: it has arrived, or the request has timed out or was aborted. */
   settled (message: OutgoingMessage, isAnswered: boolean): void {
-    const oneWayBefore = this.#inFlight.get(message)
-    if (oneWayBefore === undefined) return
-    this.#inFlight.delete(message)
-    if (message.isResend) this.#isResendInFlight = false
-    if (isAnswered) this.#oneWayAnswered = Math.max(this.#oneWayAnswered, oneWayBefore)
-    // An abandoned request can still close the connection, like a one-way message.
-    else this.#oneWaySent++
+    this.#unanswered.settle(message, isAnswered)
+    if (message !== this.#resend) return
+    this.#resend = undefined
+    // An abandoned resend can still close the connection, so the next one is not alone.
+    if (!isAnswered) this.#mode = 'in-turns'
   }
 
   connected (): void {
-    if (!this.#isActive) return
+    if (this.#mode === 'off') return
     this.#endTimer = startTimer(() => {
-      this.#isActive = false
+      this.#mode = 'off'
+      this.#resend = undefined
       this.#onEnd()
     }, STABLE_CONNECTION_MS)
   }
 
-  /** Returns the sole unanswered message of the connection, if there was exactly one. */
+  /** Returns the request or join that the server has rejected by closing, if that is known. */
   disconnected (end: ConnectionEnd): OutgoingMessage | undefined {
-    const [oldest] = this.#inFlight.keys()
-    const isSole = this.#inFlight.size === 1 && this.#oneWayAnswered === this.#oneWaySent
+    const largest = isMessageTooBig(end) ? this.#unanswered.findLargest() : undefined
+    let culprit: OutgoingMessage | undefined
+    if (largest && largest.bytes >= MIN_SIZE_LIMIT_BYTES) {
+      culprit = largest.message
+      this.#mode = 'in-turns'
+    } else if (rejectsMessage(end)) {
+      // Only what bypasses the queue accompanies a lone resend, such as the answer with a token.
+      const loneResend = this.#mode === 'alone' ? this.#resend : undefined
+      culprit = loneResend ?? this.#unanswered.sole
+      this.#mode = 'alone'
+    } else if (suggestsBadMessage(end)) {
+      this.#mode = 'in-turns'
+    }
 
     clearTimeout(this.#endTimer)
-    this.#inFlight.clear()
-    this.#oneWaySent = 0
-    this.#oneWayAnswered = 0
-    this.#isResendInFlight = false
-    if (suggestsBadMessage(end)) this.#isActive = true
-    return isSole ? oldest : undefined
+    this.#unanswered = new Unanswered(this.#codecs)
+    this.#resend = undefined
+    return culprit
   }
 }

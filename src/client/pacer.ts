@@ -8,6 +8,8 @@ const BURST_MS = 500
 const MAX_DEBT_MS = 200
 /** Servers also limit bytes, so a message larger than this counts as several. */
 const TYPICAL_MESSAGE_BYTES = 2000
+/** About this many of the latest messages decide whether the pace has caused a rate limit close. */
+const RECENT_MESSAGES = 10
 
 /**
  * Limits the rate at which a backlog is sent, so that it does not trip the server's `rateLimit`.
@@ -24,6 +26,11 @@ export class Pacer {
   #lowestRate: number
   /** The time, by `performance.now`, at which the messages sent so far are paid for. */
   #paidAt = -Infinity
+  /**
+   * Recent messages that kept to the pace, minus those that did not. While it is negative, the
+   * application is what loads the server, and a lower rate would only delay the backlog.
+   */
+  #pacedBalance = 0
 
   constructor (messagesPerSecond = DEFAULT_MESSAGES_PER_SECOND) {
     this.#configuredRate = messagesPerSecond
@@ -33,8 +40,7 @@ export class Pacer {
 
   /** Returns the cost of a message in milliseconds. */
   costOf (bytes: number, isControl: boolean): number {
-    const messages = Math.max(1, bytes / TYPICAL_MESSAGE_BYTES)
-    return messages * 1000 / (isControl ? this.#lowestRate : this.#rate)
+    return countAsMessages(bytes) * 1000 / (isControl ? this.#lowestRate : this.#rate)
   }
 
   /** Returns the milliseconds until a message of this cost is due. 0 or less: it is due now. */
@@ -42,31 +48,50 @@ export class Pacer {
     return this.#debtMs() + Math.min(costMs, BURST_MS)
   }
 
-  /** Accounts for a message that is being sent. */
-  charge (costMs: number): void {
+  /** Accounts for a message of the backlog that is being sent, when it is due or early. */
+  charge (bytes: number, costMs: number): void {
     const debtMs = this.#debtMs()
-    if (debtMs <= MAX_DEBT_MS) this.#paidAt = performance.now() + debtMs + costMs
+    if (debtMs > MAX_DEBT_MS) {
+      // The application sends faster than the pace, and pushes the backlog out ahead of it.
+      this.#pacedBalance = -RECENT_MESSAGES
+      return
+    }
+    this.#paidAt = performance.now() + debtMs + costMs
+    this.#pacedBalance = Math.min(this.#pacedBalance + countAsMessages(bytes), RECENT_MESSAGES)
+  }
+
+  /** Accounts for a message that is being sent without having been queued. */
+  countUnpaced (bytes: number): void {
+    this.#pacedBalance = Math.max(this.#pacedBalance - countAsMessages(bytes), -RECENT_MESSAGES)
   }
 
   /** Allows a full burst, because the server's limit starts afresh with each connection. */
   refill (): void {
     this.#paidAt = -Infinity
+    this.#pacedBalance = 0
   }
 
-  /** Halves the rate. An unlimited rate falls back to the default. */
-  slowDown (): void {
-    const slower = this.#rate === Infinity ? DEFAULT_MESSAGES_PER_SECOND : this.#rate / 2
-    this.#rate = Math.min(this.#rate, Math.max(slower, MIN_RATE))
-    this.#lowestRate = Math.min(this.#lowestRate, this.#rate)
+  /** Handles a rate limit close: halves the rate, if paced messages have caused it. */
+  rateLimited (): void {
+    const isPaceAtFault = this.#pacedBalance >= 0
+    // Without any pace, the backlog would repeat whichever burst has caused the close.
+    if (this.#rate === Infinity) this.#rate = DEFAULT_MESSAGES_PER_SECOND
+    else if (isPaceAtFault) this.#rate = Math.min(this.#rate, Math.max(this.#rate / 2, MIN_RATE))
+    if (isPaceAtFault) this.#lowestRate = Math.min(this.#lowestRate, this.#rate)
   }
 
-  /** Returns to the configured rate. */
+  /** Returns to the configured rate, because the backlog has been sent and answered. */
   recover (): void {
     this.#rate = this.#configuredRate
+    this.#pacedBalance = Math.min(this.#pacedBalance, 0)
   }
 
   /** Negative while there is credit for a burst. */
   #debtMs (): number {
     return Math.max(this.#paidAt - performance.now(), -BURST_MS)
   }
+}
+
+function countAsMessages (bytes: number): number {
+  return Math.max(1, bytes / TYPICAL_MESSAGE_BYTES)
 }

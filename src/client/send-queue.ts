@@ -1,9 +1,10 @@
 import { BoundedQueue } from './bounded-queue.ts'
-import { CLIENT_IS_CLOSED } from './client-error.ts'
-import { explainRejection, isRateLimit } from './close-causes.ts'
+import type { ClientErrorOptions } from './client-error.ts'
+import { isRateLimit } from './close-causes.ts'
 import { byteLength, type Codecs } from './codecs.ts'
 import { DEFAULT_MAX_BUFFERED_BYTES } from './defaults.ts'
 import { startTimer, type Timer } from './environment.ts'
+import { explainClosed, explainFullQueue, explainRejection } from './explanations.ts'
 import { Isolation } from './isolation.ts'
 import type { OutgoingMessage } from './outgoing-message.ts'
 import { Pacer } from './pacer.ts'
@@ -24,8 +25,10 @@ export class SendQueue {
   readonly #messages: BoundedQueue<OutgoingMessage>
   /** Joins and leaves, in order. They are exempt from the limits: evicting one would lose it. */
   readonly #control = new Set<OutgoingMessage>()
+  /** The messages in either queue that expect a response. */
+  readonly #queuedRequests = new Set<OutgoingMessage>()
   readonly #pacer: Pacer
-  readonly #isolation = new Isolation(() => this.flush())
+  readonly #isolation: Isolation
   /** False until `onOpen` has returned, so that its messages overtake the backlog. */
   #isStarted = false
   #flushTimer: Timer | undefined
@@ -36,22 +39,23 @@ export class SendQueue {
     this.#options = options
     this.#messages = new BoundedQueue(options.queue)
     this.#pacer = new Pacer(options.queue?.messagesPerSecond)
+    this.#isolation = new Isolation(codecs, () => this.flush())
   }
 
   /** Writes a message, or queues it behind those that are waiting. */
   send (message: OutgoingMessage): SendResult {
     const { maxBufferedBytes = DEFAULT_MAX_BUFFERED_BYTES } = this.#options
-    const socket = this.#connection.openSocket
-    if (this.#connection.state.status === 'closed') return refuse(message, CLIENT_IS_CLOSED)
+    const { openSocket: socket, state } = this.#connection
+    if (state.status === 'closed') return refuse(message, explainClosed(state))
     if (!socket) return this.#enqueue(message)
     if (socket.bufferedAmount > maxBufferedBytes) {
-      return refuse(message, 'the socket buffer is full; raise maxBufferedBytes')
+      return refuse(message, { explanation: 'the socket buffer is full; raise maxBufferedBytes' })
     }
 
     // Each new message lets one queued message of its size leave early. Otherwise an application
     // that sends faster than the pace would never get rid of its backlog.
     if (this.#hasBacklog()) this.flush(this.#pacer.costOf(measure(message), false))
-    if (this.#hasBacklog() || !this.#isolation.allows(message)) return this.#enqueue(message)
+    if (this.#hasBacklog() || !this.#isAllowed(message)) return this.#enqueue(message)
     this.write(message)
     return 'sent'
   }
@@ -60,15 +64,15 @@ export class SendQueue {
   sendControl (message: OutgoingMessage): void {
     measure(message)
     this.#control.add(message)
+    if (message.expectsResponse) this.#queuedRequests.add(message)
     // Deferred, so that a join that is left immediately, as in React's StrictMode, is never sent.
     this.#flushSoon()
   }
 
   /** Writes a message ahead of the queue. Does nothing without an open socket. */
   write (message: OutgoingMessage): void {
-    if (!this.#connection.openSocket || message.beforeSend?.() === false) return
-    this.#isolation.sent(message)
-    this.#connection.send(this.#codecs.select(message.encodings))
+    this.#pacer.countUnpaced(this.#codecs.select(message.encodings).length)
+    this.#transmit(message)
   }
 
   /** Puts an unanswered request at the front of the queue, regardless of the limits. */
@@ -97,7 +101,7 @@ export class SendQueue {
         if (this.#isolation.isIdle) this.#pacer.recover()
         return
       }
-      if (!this.#isolation.allows(message)) return
+      if (!this.#isAllowed(message)) return
 
       const costMs = this.#pacer.costOf(message.size, this.#control.has(message))
       const delayMs = this.#pacer.delayFor(costMs)
@@ -106,9 +110,9 @@ export class SendQueue {
         return
       }
       creditMs = 0
-      this.#pacer.charge(costMs)
+      this.#pacer.charge(message.size, costMs)
       this.#remove(message)
-      this.write(message)
+      this.#transmit(message)
     }
   }
 
@@ -129,24 +133,39 @@ export class SendQueue {
   disconnected (end: ConnectionEnd): void {
     this.#isStarted = false
     clearTimeout(this.#flushTimer)
-    this.#control.clear()
-    if (isRateLimit(end)) this.#pacer.slowDown()
+    for (const message of this.#control) this.#remove(message)
+    if (isRateLimit(end)) this.#pacer.rateLimited()
 
     const culprit = this.#isolation.disconnected(end)
-    const explanation = explainRejection(end)
-    if (explanation) culprit?.fail?.('lost', { explanation })
+    culprit?.fail?.('lost', explainRejection(end))
   }
 
   /** Fails all queued messages, because the client is closed. */
-  failAll (): void {
-    this.#drain((message) => message.fail?.('closed'))
+  failAll (end: ConnectionEnd): void {
+    this.#drain((message) => message.fail?.('closed', explainClosed(end)))
+  }
+
+  #transmit (message: OutgoingMessage): void {
+    if (!this.#connection.openSocket || message.beforeSend?.() === false) return
+    if (message.expectsResponse) this.#connection.introducePings()
+    this.#isolation.sent(message)
+    this.#connection.send(this.#codecs.select(message.encodings))
+  }
+
+  #isAllowed (message: OutgoingMessage): boolean {
+    return this.#isolation.allows(message, this.#queuedRequests.size > 0)
   }
 
   #enqueue (message: OutgoingMessage): SendResult {
     measure(message)
     const evicted = this.#messages.add(message)
-    if (!evicted) return refuse(message)
-    for (const victim of evicted) victim.fail?.('dropped')
+    if (!evicted) return refuse(message, explainFullQueue(this.#connection))
+    if (message.expectsResponse) {
+      this.#queuedRequests.add(message)
+      // It releases the one-way messages before it, if a resend is holding them back.
+      this.#flushSoon()
+    }
+    for (const victim of evicted) victim.fail?.('dropped', explainFullQueue(this.#connection))
     return 'queued'
   }
 
@@ -167,6 +186,7 @@ export class SendQueue {
 
   #remove (message: OutgoingMessage): void {
     this.#control.delete(message)
+    this.#queuedRequests.delete(message)
     this.#messages.remove(message)
   }
 
@@ -179,8 +199,8 @@ export class SendQueue {
   }
 }
 
-function refuse (message: OutgoingMessage, explanation?: string): SendResult {
-  message.fail?.('refused', { explanation })
+function refuse (message: OutgoingMessage, cause: ClientErrorOptions): SendResult {
+  message.fail?.('refused', cause)
   return 'refused'
 }
 

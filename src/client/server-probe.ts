@@ -1,4 +1,5 @@
 import { environment, READ_GRACE_MS, startTimer, type Timer } from './environment.ts'
+import { ExpectedDownload, MAX_DOWNLOAD_MS } from './expected-download.ts'
 
 /**
  * A timer that is this late means that the computer slept, or that the page is hidden in Safari.
@@ -22,6 +23,8 @@ export interface ProbeOptions {
   readonly timeoutMs: number
   /** Undefined when pings are off. The probe then only detects that the computer has slept. */
   readonly sendPing: (() => void) | undefined
+  /** True when `sendPing` sends the text ping, and the route can be assumed to understand it. */
+  readonly canIntroduce: () => boolean
 }
 
 /**
@@ -35,16 +38,19 @@ type Phase = 'idle' | 'awaiting-pong' | 'grace'
 export class ServerProbe {
   readonly #options: ProbeOptions
   readonly #onDead: (reason: string) => void
+  readonly #download = new ExpectedDownload()
   #phase: Phase = 'idle'
   #timer: Timer | undefined
   /** When the timer is due, by `Date.now`, which keeps running while the computer sleeps. */
   #dueAt = 0
   /** The same by `performance.now`, which may stop while the computer sleeps. */
   #monotonicDueAt = 0
-  /** Doubles with each missing pong, which may have been stuck behind a large download. */
+  /** Doubles with each missing pong, which may have been stuck behind an unannounced download. */
   #timeoutFactor = 1
   /** When a slow network would have uploaded everything sent so far, by `performance.now`. */
   #uploadedAt = 0
+  /** True once this connection has carried a ping. */
+  #hasPinged = false
 
   constructor (options: ProbeOptions, onDead: (reason: string) => void) {
     this.#options = options
@@ -52,7 +58,9 @@ export class ServerProbe {
   }
 
   start (): void {
-    this.#enter('idle', this.#options.intervalMs)
+    this.#hasPinged = false
+    this.#download.clear()
+    this.#awaitSilence()
   }
 
   stop (): void {
@@ -60,10 +68,13 @@ export class ServerProbe {
   }
 
   /** Must be called for each received frame. */
-  received (): void {
+  received (isTextPing: boolean): void {
+    if (isTextPing) this.#download.pingReceived()
+    else this.#download.clear()
+
     if (this.#phase !== 'idle') {
       this.#timeoutFactor = 1
-      this.start()
+      this.#awaitSilence()
       return
     }
     // Only a pong resets the factor, so a busy connection must not postpone its ping.
@@ -73,7 +84,7 @@ export class ServerProbe {
     if (lateMs > ASLEEP_MS) return
     // Restarting a timer costs as much as handling a message, so skip it while the timer is new.
     if (-lateMs > this.#options.intervalMs * 0.9) return
-    this.start()
+    this.#awaitSilence()
   }
 
   /** Must be called for each sent frame, because a ping is uploaded after it. */
@@ -81,6 +92,19 @@ export class ServerProbe {
     const now = performance.now()
     const startsAt = Math.min(Math.max(this.#uploadedAt, now), now + MAX_UPLOAD_MS)
     this.#uploadedAt = startsAt + bytes / SLOW_BYTES_PER_MS
+  }
+
+  /**
+   * Pings unless this connection already has, because a server announces large messages only to a
+   * client that it knows to ping. The pong is not awaited: it may be behind an unannounced message.
+   */
+  introduce (): void {
+    const { intervalMs, timeoutMs, sendPing, canIntroduce } = this.#options
+    if (this.#hasPinged || !sendPing || !canIntroduce()) return
+    // With times this long, pings are as good as off, and the server may not understand them.
+    if (intervalMs + timeoutMs > MAX_DOWNLOAD_MS) return
+    this.#hasPinged = true
+    sendPing()
   }
 
   /** Checks the connection ahead of time, because the page is visible or online again. */
@@ -120,11 +144,17 @@ export class ServerProbe {
     return this.#phase !== 'idle' && Date.now() - this.#dueAt < LATE_MS
   }
 
+  #awaitSilence (): void {
+    this.#enter('idle', this.#options.intervalMs)
+  }
+
   #ping (): void {
     const { sendPing, timeoutMs } = this.#options
-    if (!sendPing) return this.start()
+    if (!sendPing) return this.#awaitSilence()
     const uploadMs = Math.max(0, this.#uploadedAt - performance.now())
-    this.#enter('awaiting-pong', timeoutMs * this.#timeoutFactor + uploadMs)
+    const transferMs = uploadMs + this.#download.remainingMs
+    this.#enter('awaiting-pong', timeoutMs * this.#timeoutFactor + transferMs)
+    this.#hasPinged = true
     sendPing()
   }
 

@@ -1,0 +1,70 @@
+// The messages of a `ClientError` that depend on what has happened to the connection. Each names
+// the cause, and gives advice only where following it can help.
+import { isMessageTooBig, rejectsMessage } from './close-causes.ts'
+import type { ClientErrorOptions } from './client-error.ts'
+import type { Reconnector } from './reconnector.ts'
+import type { ConnectionEnd } from './types.ts'
+
+/** The state of a connection, as far as it explains a failure. */
+export type ConnectionStatus = Readonly<Pick<Reconnector, 'state' | 'lastEnd'>>
+
+export function explainClosed (end: ConnectionEnd): ClientErrorOptions {
+  return explain(`the client is closed (${describe(end)})`, end)
+}
+
+/** For a message whose connection closed before its response. */
+export function explainLost (end: ConnectionEnd, suggestsRetry: boolean): ClientErrorOptions {
+  const advice = suggestsRetry ? '; set retry to resend, if the request is idempotent' : ''
+  return explain(`the connection closed before the response (${describe(end)})${advice}`, end)
+}
+
+/** For the message that has caused a close with 1007 or 1009. */
+export function explainRejection (end: ConnectionEnd): ClientErrorOptions {
+  const [meaning, advice] = isMessageTooBig(end)
+    ? ['message too big', 'send less, or raise its maxMessageBytes']
+    : ['invalid payload', 'check the message, and that the codec option matches the server']
+  const reason = end.reason === '' ? '' : ` (${end.reason})`
+  return explain(`the server closed with ${end.code}, ${meaning}${reason}; ${advice}`)
+}
+
+/** For a request that timed out before it was ever sent. */
+export function explainUnsent ({ state, lastEnd }: ConnectionStatus): ClientErrorOptions {
+  if (state.status === 'open') {
+    return explain('not sent within timeoutMs, because earlier messages were still queued')
+  }
+  return explain(`not sent within timeoutMs: ${describeOffline(lastEnd)}`, lastEnd)
+}
+
+/** For a retried request that timed out. `end` is the close of the last connection that sent it. */
+export function explainInterrupted (
+  end: ConnectionEnd, { state }: ConnectionStatus
+): ClientErrorOptions {
+  const cause = `the connection closed (${describe(end)})`
+  const status = state.status === 'open' ? '' : ', and the client is not connected'
+  return explain(`no response within timeoutMs: ${cause}${status}`, end)
+}
+
+/** For a message that the send queue has no room for. */
+export function explainFullQueue ({ state, lastEnd }: ConnectionStatus): ClientErrorOptions {
+  const explanation = 'the queue is full; raise queue.maxMessages or queue.maxBytes'
+  if (state.status === 'open') return explain(explanation)
+  return explain(`${describeOffline(lastEnd)}, and ${explanation}`, lastEnd)
+}
+
+/** True when a request that was lost with this close could succeed on the next connection. */
+export function wouldRetryHelp (end: ConnectionEnd, { state }: ConnectionStatus): boolean {
+  return state.status !== 'closed' && !rejectsMessage(end)
+}
+
+function describeOffline (lastEnd: ConnectionEnd | undefined): string {
+  return `not connected (${lastEnd ? describe(lastEnd) : 'the first attempt is in progress'})`
+}
+
+function describe ({ code, reason }: ConnectionEnd): string {
+  return reason === '' ? `close code ${code}` : `close code ${code}, ${reason}`
+}
+
+/** What the `url` function or the WebSocket constructor threw becomes the error's `cause`. */
+function explain (explanation: string, end?: ConnectionEnd): ClientErrorOptions {
+  return end?.error === undefined ? { explanation } : { explanation, cause: end.error }
+}

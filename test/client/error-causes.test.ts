@@ -1,0 +1,92 @@
+// The message of a ClientError names its cause, and gives only advice that can help.
+import t from 'tap'
+import { join, type ClientError } from '../../src/client/index.ts'
+import { connect } from './helpers.ts'
+import { simulate, Simulation, track } from './simulation.ts'
+
+void t.test('a request that was never sent says that the client is not connected', async (t) => {
+  const sim = new Simulation(t, { giveUp: {} })
+  sim.isReachable = false
+  const request = track(sim.client.request({}))
+  await sim.clock.advance(10_100)
+  t.equal(
+    request.error.message, 'timeout: not sent within timeoutMs: not connected (close code 1006)'
+  )
+})
+
+void t.test('what the url function threw is the cause of the error', async (t) => {
+  const cause = new Error('Failed to fetch')
+  const client = connect(t, () => { throw cause }, { giveUp: { attempts: 1 } })
+  const error = await client.request({ event: 'ask' }).catch((error: unknown) => error)
+  t.match(error, { code: 'closed', message: /gave up after 1 attempts: failed/ })
+  t.equal((error as ClientError).cause, cause)
+})
+
+void t.test('a request that times out behind a backlog says so', async (t) => {
+  const sim = new Simulation(t)
+  for (let n = 0; n < 200; n++) sim.client.send({ n })
+  const request = track(sim.client.request({}, { timeoutMs: 1000 }))
+  await sim.clock.advance(1100)
+  t.match(request.error, { code: 'timeout', sent: false, message: /earlier messages were still/ })
+})
+
+void t.test('only a slow server leads to the advice to raise timeoutMs', async (t) => {
+  const sim = await simulate(t)
+  const interrupted = track(sim.client.request({}, { retry: true, timeoutMs: 1000 }))
+  await sim.reconnect(1011, 'crashed')
+  const slow = track(sim.client.request({}, { timeoutMs: 1000 }))
+  await sim.clock.advance(1100)
+  t.equal(
+    interrupted.error.message,
+    'timeout: no response within timeoutMs: the connection closed (close code 1011, crashed)'
+  )
+  t.match(slow.error.message, /raise timeoutMs/)
+})
+
+void t.test('a retried request that times out offline names the close that hit it', async (t) => {
+  const sim = await simulate(t)
+  const request = track(sim.client.request({}, { retry: true, timeoutMs: 1000 }))
+  sim.isReachable = false
+  await sim.reconnect(1012, 'restart')
+  await sim.clock.advance(1100)
+  t.match(request.error.message, /\(close code 1012, restart\), and the client is not connected$/)
+})
+
+for (const [code, reason, suggestsRetry] of [
+  [1012, 'restart', true], [4401, 'unauthorized', false], [1007, 'not JSON', false]
+] as const) {
+  void t.test(`a request that is lost with ${code} names the close`, async (t) => {
+    const sim = await simulate(t)
+    const request = track(sim.client.request({}))
+    track(sim.client.request({}))
+    await sim.reconnect(code, reason)
+    t.match(request.error, { code: 'lost', message: `(close code ${code}, ${reason})` })
+    t.equal(request.error.message.includes('retry'), suggestsRetry)
+  })
+}
+
+void t.test('requests and joins of a closed client say why it was closed', async (t) => {
+  const sim = await simulate(t)
+  const errors: Error[] = []
+  const collect = (error: Error): void => { errors.push(error) }
+  sim.client.request({}, { retry: true }).catch(collect)
+  join(sim.client, { event: 'open' }, { onError: collect })
+  await sim.reconnect(4401, 'unauthorized')
+  await sim.client.request({}).catch(collect)
+
+  const cause = 'the client is closed (close code 4401, unauthorized)'
+  t.strictSame(
+    errors.map(({ message }) => message),
+    [`closed: ${cause}`, `closed: ${cause}`, `refused: ${cause}`]
+  )
+})
+
+void t.test('a full queue says that the client is not connected', async (t) => {
+  const sim = await simulate(t, { queue: { maxMessages: 1 } })
+  sim.socket.drop(1012)
+  sim.client.send({})
+  await t.rejects(
+    sim.client.request({}),
+    { code: 'refused', message: /not connected \(close code 1012\), and the queue is full/ }
+  )
+})
