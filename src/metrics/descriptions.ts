@@ -103,6 +103,8 @@ export const METRICS: readonly Metric[] = [
     'Presence entries of this node (here) and of other nodes (elsewhere)',
     ['origin'],
     ({ presence: { here, elsewhere } }) => samplesOf({ here, elsewhere })),
+  metric('presence_nodes_incomplete', 'Nodes whose presence entries exceed the limit of this node',
+    [], ({ presence }) => [[presence.incompleteNodes ?? 0]], 'max'),
   engineMetric('engine_connected', 'The broker is connected',
     ({ connected }) => +connected, 'min'),
   engineMetric('engine_ready',

@@ -1,11 +1,6 @@
-import { execFileSync } from 'node:child_process'
-import { symlinkSync } from 'node:fs'
-import { join as pathOf } from 'node:path'
 import Fastify from 'fastify'
 import { createClient } from 'redis'
 import t, { type Test } from 'tap'
-import type * as Local from '../../src/engines/local-engine.ts'
-import type * as Redis from '../../src/engines/redis-engine.ts'
 import type * as Websock from '../../src/index.ts'
 import { skipWithoutLocalLog } from '../engines/local-nodes.ts'
 import { snapshotRedis } from '../engines/logs.ts'
@@ -16,10 +11,10 @@ import { readNumbers, type Joined } from '../helpers/kept-rooms.ts'
 import { connectAdmin } from '../helpers/redis-clients.ts'
 import { DATABASES } from '../helpers/sqlite.ts'
 import { until } from '../helpers/until.ts'
+import { loadCurrent, loadRelease, type Release } from './release.ts'
 
 // Nodes of 0.4.0 and of today's source share one Redis or one SQLite file.
 
-const ROOT = pathOf(__dirname, '../..')
 const KEEP = { messages: 20_000, ms: 600_000 }
 /** Exactly what the documentation of 0.4.0 tells operators to permit. */
 const ACL_OF_0_4_0 = [
@@ -27,24 +22,10 @@ const ACL_OF_0_4_0 = [
   '+eval', '+time', '+get', '+set', '+del', '+pexpire', '+xadd', '+xtrim', '+xrange', '+xrevrange'
 ]
 
-type Release = typeof Websock & typeof Redis & typeof Local
 type CreateEngine = (release: Release) => Websock.Engine
 
-function load (root: string): Release {
-  const entries = ['index', 'engines/redis-engine', 'engines/local-engine']
-  return Object.assign({}, ...entries.map((entry) => require(pathOf(root, `src/${entry}.ts`))))
-}
-
-function checkOut (commit: string): string {
-  const folder = createFolder(t)
-  const input = execFileSync('git', ['archive', commit, 'src'], { cwd: ROOT, maxBuffer: 2 ** 28 })
-  execFileSync('tar', ['x'], { cwd: folder, input })
-  symlinkSync(pathOf(ROOT, 'node_modules'), pathOf(folder, 'node_modules'))
-  return folder
-}
-
-const OLD = load(checkOut('3091a65'))
-const NEW = load(ROOT)
+const OLD = loadRelease(t, '3091a65')
+const NEW = loadCurrent()
 
 async function startNode (t: Test, release: Release, createEngine: CreateEngine) {
   const room = release.topic('room', { keep: KEEP })

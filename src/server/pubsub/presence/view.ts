@@ -60,7 +60,9 @@ export class PresenceView implements ReplicaOwner {
     for (const [key, change] of changes?.keys ?? []) {
       if (change.wasPresent && current?.keyCounts.has(key) !== true) change.wasListedAsAbsent = true
     }
-    return Array.from(current?.replicas ?? [], (replica) => replica.of(topic)).flat()
+    const entries: PresenceEntry[] = []
+    for (const replica of current?.replicas ?? []) replica.listInto(entries, topic)
+    return entries
   }
 
   onEntryChanged (

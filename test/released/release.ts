@@ -1,0 +1,29 @@
+import { execFileSync } from 'node:child_process'
+import { symlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import type * as Local from '../../src/engines/local-engine.ts'
+import type * as Redis from '../../src/engines/redis-engine.ts'
+import type * as Websock from '../../src/index.ts'
+import { createFolder } from '../helpers/brokers.ts'
+import type { Teardown } from '../helpers/server.ts'
+
+const ROOT = join(__dirname, '../..')
+
+/** The exports of one version: its main entry, and the Redis and local engines. */
+export type Release = typeof Websock & typeof Redis & typeof Local
+
+export function loadCurrent (): Release { return load(ROOT) }
+
+/** Loads the source of a released commit into this process. */
+export function loadRelease (t: Teardown, commit: string): Release {
+  const folder = createFolder(t)
+  const input = execFileSync('git', ['archive', commit, 'src'], { cwd: ROOT, maxBuffer: 2 ** 28 })
+  execFileSync('tar', ['x'], { cwd: folder, input })
+  symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'))
+  return load(folder)
+}
+
+function load (root: string): Release {
+  const entries = ['index', 'engines/redis-engine', 'engines/local-engine']
+  return Object.assign({}, ...entries.map((entry) => require(join(root, `src/${entry}.ts`))))
+}
