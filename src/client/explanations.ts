@@ -18,6 +18,11 @@ export function explainLost (end: ConnectionEnd, suggestsRetry: boolean): Client
   return explain(`the connection closed before the response (${describe(end)})${advice}`, end)
 }
 
+/** For a join whose connection has closed. */
+export function explainInterruptedJoin (end: ConnectionEnd): ClientErrorOptions {
+  return explain(`the connection closed (${describe(end)}), and the client will join again`, end)
+}
+
 /** For the message that has caused a close with 1007 or 1009. */
 export function explainRejection (end: ConnectionEnd): ClientErrorOptions {
   const [meaning, advice] = isMessageTooBig(end)

@@ -12,7 +12,7 @@ export interface JoinFields {
 
 /** The fields of a received message that concern joins. */
 export interface WireJoin extends Partial<WireReply & JoinFields> {
-  /** The ref of a join that the server has revoked. The message also has an `error`. */
+  /** The ref of a join that the server has ended. Without an `error`, the end is clean. */
   readonly $ended?: RequestRef
   /** Identifies the topic of a broadcast. Only the value of a kept topic contains a dot. */
   readonly $topic?: string

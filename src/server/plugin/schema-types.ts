@@ -68,6 +68,8 @@ export type RepliesOf<TP extends FastifyTypeProvider, S, RG> = RG extends { Repl
     ? { [Kind in keyof P]: Serialized<TP, P[Kind]> }
     : {}
 
+export type ProceduresOf<RG> = RG extends { Procedures: infer P } ? P : unknown
+
 export type JoinsOf<TP extends FastifyTypeProvider, S, RG> = RG extends { Joins: infer P }
   ? P
   : MessagesOf<S> extends { joins: infer P }

@@ -1,0 +1,68 @@
+// The types with which a handler mounts procedures. `procedures/types.ts` declares them.
+
+/** Procedures by name, for a route with this state. Plain objects group them, to any depth. */
+export interface Procedures<in out State> {
+  readonly [name: string]: Mountable<State> | Procedures<State>
+}
+
+/** A procedure as a route sees it. One that does not use the state fits every route. */
+interface Mountable<in out State> {
+  readonly '~signature': unknown
+  readonly '~state': undefined | ((state: State) => State)
+}
+
+/** What a route's `guard` receives before a call. */
+export interface CallMessage {
+  /** The path of the procedure, such as `cards.move`. */
+  readonly $call: string
+  /** The validated input. */
+  readonly input: unknown
+}
+
+/**
+ * `Yes` if `P`, the type of a handler's `procedures`, is known to contain a procedure. With an
+ * index signature it is not: every handler that is declared as a `WebsocketHandler` has one.
+ */
+export type IfProcedures<P, Yes, No> =
+  true extends (string extends keyof P ? false : ContainsProcedure<P, []>) ? Yes : No
+
+/** The search is limited in depth, because a property of the handler's own may be recursive. */
+type ContainsProcedure<P, Depth extends unknown[]> = unknown extends P ? false
+  : P extends { readonly '~signature': unknown } ? true
+    : Depth['length'] extends 8 ? false
+      : P extends Readonly<Record<string, unknown>>
+        ? ContainsProcedure<P[keyof P], [...Depth, unknown]>
+        : false
+
+/** The part of a handler that depends on its procedures. */
+// A route infers its state from `procedures` too, because TypeScript checks them before it reads
+// `init`. That needs `MaybeProcedures`: inside a condition, inference does not reach into groups.
+export type ProceduresOption<P, State> =
+  MaybeProcedures<State> & IfProcedures<P, WithProcedures<P> & Checks<P, State>, unknown>
+
+interface WithProcedures<P> {
+  /** The queries, mutations, streams and joins of this route. Plain objects group them. */
+  readonly procedures: P
+}
+
+// Compatibility (0.5.0): a handler may have a property of its own with this name. Only an object
+// literal is checked against the first member, and a literal could not have that property.
+type MaybeProcedures<State> = {
+  /** The queries, mutations, streams and joins of this route. Plain objects group them. */
+  readonly procedures?: Procedures<State>
+} | {}
+
+/** Adds nothing if the procedures fit the route. Otherwise it adds what the handler lacks. */
+type Checks<P, State> = [P] extends [Procedures<State>]
+  ? InitIfNeeded<P>
+  : NoInfer<{ readonly procedures: Procedures<State> }>
+
+/** Since the state is also inferred from the procedures, only this notices a missing `init`. */
+type InitIfNeeded<P> = [P] extends [StatelessProcedures] ? unknown : TheseProceduresNeedAnInit
+
+interface StatelessProcedures {
+  readonly [name: string]: { readonly '~state': undefined } | StatelessProcedures
+}
+
+/** A compile error shows this name if a procedure declares a `State`, and `init` is missing. */
+interface TheseProceduresNeedAnInit { readonly init: object }
