@@ -6,8 +6,10 @@ import { redisEngine } from '../../src/engines/redis-engine.ts'
 import { topic } from '../../src/index.ts'
 import { REDIS, startBroker } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
-import { connectAdmin, type RedisAdmin } from '../helpers/redis-clients.ts'
-import { follow, next, startFollowing, type Message } from './stored-helpers.ts'
+import { connectAdmin } from '../helpers/redis-clients.ts'
+import {
+  ageRedis, follow, next, shiftRedisTimes, startFollowing, type Message
+} from './stored-helpers.ts'
 import stored from './stored/0.5.0-ids-2/clients.json'
 
 // stored/0.5.0-ids-2/dump.rdb is a Redis that 0.5.0 has written with the prefix `{shop}:`. It has
@@ -15,38 +17,16 @@ import stored from './stored/0.5.0-ids-2/clients.json'
 // Each topic got the messages 0 to 4 with the ids ['stored', n]. In clients.json, `acknowledged`
 // has the positions that `broadcast` returned, and `retained` those of the entries in the dump.
 
-const AGE_MICROS = BigInt(Date.now() - stored.savedAt) * 1000n
+const AGE_MS = Date.now() - stored.savedAt
 const TOPICS = stored.topics.map(({ name, keep }) => topic<{ Message: Message }>(name, { keep }))
 
-/** Adds the age of the dump to a time, or to the time in an id or position. */
-function shift (text: string): string {
-  return text.replace(/(?<=^|\.)\d{16}(?=-|$)/, (time) => `${BigInt(time) + AGE_MICROS}`)
-}
-
-/** Makes the data as old as it was when it was written. */
-async function restoreTimes (admin: RedisAdmin): Promise<void> {
-  for (const [key, ttl] of Object.entries(stored.ttls)) {
-    if (await admin.ask('TYPE', key) === 'string') {
-      await admin.ask('SET', key, shift(await admin.ask<string>('GET', key)))
-    } else {
-      const entries = await admin.askBytes(['XRANGE', key, '-', '+']) as
-        unknown as Array<[id: Buffer, fields: Buffer[]]>
-      await admin.ask('DEL', key)
-      for (const [id, fields] of entries) {
-        const shifted = fields.map((field) =>
-          Buffer.from(shift(field.toString('latin1')), 'latin1'))
-        await admin.askBytes(['XADD', key, shift(String(id)), ...shifted])
-      }
-    }
-    await admin.ask('PEXPIRE', key, `${ttl}`)
-  }
-}
+const shift = (position: string): string => shiftRedisTimes(position, AGE_MS)
 
 void t.test('a Redis with ids of format 2', { skip: skipWithout('redis-server') }, async (t) => {
   const { port } = await startBroker(t, REDIS, (folder) =>
     copyFile(join(__dirname, 'stored/0.5.0-ids-2/dump.rdb'), join(folder, 'dump.rdb')))
   const admin = await connectAdmin(t, port)
-  await restoreTimes(admin)
+  await ageRedis(admin, stored.ttls, AGE_MS)
   // Otherwise format 1 would answer for format 2.
   await admin.ask('DEL', ...await admin.ask<string[]>('KEYS', '*:log:ids:1:*'))
   const client = createClient({ url: `redis://127.0.0.1:${port}` })

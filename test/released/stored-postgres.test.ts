@@ -5,7 +5,7 @@ import { postgresEngine } from '../../src/engines/postgres-engine.ts'
 import { topic } from '../../src/index.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { createPool, startPostgres, type PostgresServer } from '../helpers/postgres.ts'
-import { follow, next, startFollowing, type Message } from './stored-helpers.ts'
+import { agePostgres, follow, next, startFollowing, type Message } from './stored-helpers.ts'
 import stored from './stored/0.5.0-postgres/clients.json'
 
 // stored/0.5.0-postgres/dump.sql is a pg_dump of schema format 1, revision 1, written by 0.5.0. It
@@ -60,10 +60,5 @@ void t.test('opens the PostgreSQL schema of 0.5.0', { skip }, async (t) => {
 /** Loads the dump, and shifts all times in it by its age, so that nothing has expired. */
 async function restore (postgres: PostgresServer): Promise<void> {
   await postgres.query(await readFile(join(__dirname, 'stored/0.5.0-postgres/dump.sql'), 'utf8'))
-  const age = Date.now() - stored.savedAt
-  await postgres.query(`
-    UPDATE websock.topics SET used_at = used_at + ${age}, sweep_at = sweep_at + ${age};
-    UPDATE websock.entries SET added_at = added_at + ${age};
-    UPDATE websock.marks SET added_at = added_at + ${age};
-    UPDATE websock.senders SET used_at = used_at + ${age}`)
+  await agePostgres(postgres, stored.savedAt)
 }
