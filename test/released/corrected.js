@@ -2,85 +2,131 @@
 
 /*
  * Released tests whose expected result was wrong, by file and top-level title, with the reason.
- * `npm run test:released` skips them. Correcting one assertion skips the whole test, so the current
- * version of that test must keep the others. A deliberate change of behaviour does not belong here,
- * because released behaviour stays.
+ * `npm run test:released` skips each in the `releases` that it names, and runs it in all others.
+ * Correcting one assertion skips the whole test, so the current version of that test must keep the
+ * others. A deliberate change of behaviour does not belong here, because released behaviour stays.
  */
 module.exports = {
   'test/asyncapi/page-browser.test.ts': {
-    'a whole chat works in the console':
-      'it pins the labels of the console, which were unclear',
-    'a Gossip login works in the console':
-      'it pins the labels of the console, which were unclear',
-    'the page can be searched and used by keyboard, and fits a phone':
-      'it pins the labels of the console, which were unclear'
+    'a whole chat works in the console': {
+      releases: ['0.2.0'],
+      reason: 'it pins the labels of the console, which were unclear'
+    },
+    'a Gossip login works in the console': {
+      releases: ['0.2.0'],
+      reason: 'it pins the labels of the console, which were unclear'
+    },
+    'the page can be searched and used by keyboard, and fits a phone': {
+      releases: ['0.2.0'],
+      reason: 'it pins the labels of the console, which were unclear'
+    }
   },
   'test/asyncapi/schemas.test.ts': {
-    'zod: received messages have the input type, sent ones the output':
-      'with the `codec` option, a zod codec ran in the wrong direction, and was described so',
-    'zod: received messages have the input type, sent ones the type that is serialized':
-      'the same test under its title in 0.3.0'
+    'zod: received messages have the input type, sent ones the output': {
+      releases: ['0.4.0'],
+      reason:
+        'with the `codec` option, a zod codec ran in the wrong direction, and was described so'
+    },
+    'zod: received messages have the input type, sent ones the type that is serialized': {
+      releases: ['0.2.0', '0.3.0'],
+      reason: 'the same test under its title in 0.3.0'
+    }
   },
   'test/client/messages.test.ts': {
-    'a message that cannot be encoded throws, and is not sent':
-      'it expects a Buffer to throw, which broke programs for 0.3.0'
+    'a message that cannot be encoded throws, and is not sent': {
+      releases: ['0.4.0'],
+      reason: 'it expects a Buffer to throw, which broke programs for 0.3.0'
+    }
   },
   'test/connection/heartbeat.test.ts': {
-    'an open connection has no timer':
-      'it finds timers of the server by the folders of the source'
+    'an open connection has no timer': {
+      releases: ['0.2.0', '0.3.0'],
+      reason: 'it finds timers of the server by the folders of the source'
+    }
   },
   'test/connection/tasks.test.ts': {
-    'what a task sends at once follows the result of its callback':
-      'a `ws.send` of the callback overtook the earlier calls of its task'
+    'what a task sends at once follows the result of its callback': {
+      releases: ['0.4.0'],
+      reason: 'a `ws.send` of the callback overtook the earlier calls of its task'
+    }
   },
   'test/engines/local.test.ts': {
-    'a folder that is open to others is refused until it is closed to them':
-      'the engine stayed down on ordinary volumes; it now uses a private subfolder there'
+    'a folder that is open to others is refused until it is closed to them': {
+      releases: ['0.3.0'],
+      reason: 'the engine stayed down on ordinary volumes; it now uses a private subfolder there'
+    }
   },
   'test/engines/redis-clients.test.ts': {
-    'an invalid client or option is refused by name':
-      'the message of 0.2.0 listed sentinels of `redis` 5 as supported, which 0.3.0 corrected'
+    'an invalid client or option is refused by name': {
+      releases: ['0.2.0'],
+      reason:
+        'the message of 0.2.0 listed sentinels of `redis` 5 as supported, which 0.3.0 corrected'
+    }
   },
   'test/messages/unions.test.ts': {
-    'a message nested 100,000 levels deep ends only its own connection':
-      'such a message was accepted, and closed every connection to which it was relayed'
+    'a message nested 100,000 levels deep ends only its own connection': {
+      releases: ['0.2.0', '0.3.0', '0.4.0'],
+      reason: 'such a message was accepted, and closed every connection to which it was relayed'
+    }
   },
   'test/messages/validation.test.ts': {
-    "a send schema strips; what it cannot serialize is the handler's error":
-      'it expects a Buffer to close with 1011, which broke programs for 0.3.0'
+    "a send schema strips; what it cannot serialize is the handler's error": {
+      releases: ['0.4.0'],
+      reason: 'it expects a Buffer to close with 1011, which broke programs for 0.3.0'
+    }
   },
   'test/plugin/registration.test.ts': {
-    'routes work beside a second copy of the library in the process':
-      'it finds the copy by the path of a source file'
+    'routes work beside a second copy of the library in the process': {
+      releases: ['0.2.0', '0.3.0'],
+      reason: 'it finds the copy by the path of a source file'
+    }
   },
   'test/pubsub/cluster.test.ts': {
-    'presence while a node is cut off, and after its return':
-      'the node that is cut off reports that all others have left, who are still there'
+    'presence while a node is cut off, and after its return': {
+      releases: ['0.2.0', '0.3.0'],
+      reason: 'the node that is cut off reports that all others have left, who are still there'
+    }
   },
   'test/pubsub/cluster-outages.test.ts': {
-    'a gap is reported when all earlier topics are subscribed again':
-      '`ready()` is true before the node can know who is there'
+    'a gap is reported when all earlier topics are subscribed again': {
+      releases: ['0.2.0'],
+      reason: '`ready()` is true before the node can know who is there'
+    }
   },
   'test/pubsub/kept-topics.test.ts': {
-    'a message with the id of an earlier one is not added again':
-      'a number or null as an id threw, which closed the connection of a client that sent one'
+    'a message with the id of an earlier one is not added again': {
+      releases: ['0.4.0'],
+      reason:
+        'a number or null as an id threw, which closed the connection of a client that sent one'
+    }
   },
   'test/pubsub/kept-topics-limits.test.ts': {
-    'what a kept topic cannot do is a coded error':
-      'a second `keep` for one topic threw, which closed its connections until a restart'
+    'what a kept topic cannot do is a coded error': {
+      releases: ['0.3.0', '0.4.0'],
+      reason: 'a second `keep` for one topic threw, which closed its connections until a restart'
+    }
   },
   'test/testing/connect.test.ts': {
-    'raw frames, pings both ways, long and fragmented messages':
-      'a route without a `send` schema may send a text that is no JSON; it was refused',
-    'await using closes the connection, also of a client that does not read':
-      '`timeoutMs` did not bound the upgrade, which may take longer than 20 ms'
+    'raw frames, pings both ways, long and fragmented messages': {
+      releases: ['0.2.0'],
+      reason: 'a route without a `send` schema may send a text that is no JSON; it was refused'
+    },
+    'await using closes the connection, also of a client that does not read': {
+      releases: ['0.2.0', '0.3.0'],
+      reason: '`timeoutMs` did not bound the upgrade, which may take longer than 20 ms'
+    }
   },
   'test/testing/drive.test.ts': {
-    'mistakes in a test are errors':
-      'a route without a `send` schema may send a text that is no JSON; it was refused'
+    'mistakes in a test are errors': {
+      releases: ['0.2.0'],
+      reason: 'a route without a `send` schema may send a text that is no JSON; it was refused'
+    }
   },
   'test/upgrade/handshake.test.ts': {
-    'an invalid upgrade is answered, and its socket is closed':
-      'empty elements in a list of subprotocols are ignored (RFC 9110 §5.6.1.2), not refused'
+    'an invalid upgrade is answered, and its socket is closed': {
+      releases: ['0.2.0'],
+      reason:
+        'empty elements in a list of subprotocols are ignored (RFC 9110 §5.6.1.2), not refused'
+    }
   }
 }
