@@ -5,7 +5,7 @@ import { ReplyError } from '../wire/reply.ts'
 import type { CallOptions } from './api-types.ts'
 import type { ClientInternals } from './internals.ts'
 import { createRef } from './ref.ts'
-import type { RequestOptions } from './types.ts'
+import type { SendOptions } from './requests.ts'
 
 /** The procedure that a member of `api` stands for. */
 export interface Target extends PathTarget {
@@ -37,9 +37,10 @@ export async function sendCall (
   // The key is not the frame's ref: the reply to an abandoned attempt could settle the next one.
   const key = options.ref === undefined ? {} : { key: options.ref }
   const encodings = client.codecs.encode(buildCall(target, input, { ...fields, ...key, ref }))
+  const sendOptions = { ...options, canRetry: fields.kind !== 'stream' } as SendOptions
   const onAbandoned = (): void => cancel(client, ref)
   try {
-    return await client.requests.send(ref, encodings, options as RequestOptions, onAbandoned)
+    return await client.requests.send(ref, encodings, sendOptions, onAbandoned)
   } catch (error) {
     // The reason of the signal may be the error of another call.
     const isOwnReply = error instanceof ReplyError && error !== options.signal?.reason

@@ -1,6 +1,6 @@
 // The message of a ClientError names its cause, and gives only advice that can help.
 import t from 'tap'
-import { join, type ClientError } from '../../src/client/index.ts'
+import { createApi, join, readStream, type ClientError } from '../../src/client/index.ts'
 import { connect } from './helpers.ts'
 import { simulate, Simulation, track } from './simulation.ts'
 
@@ -64,6 +64,16 @@ for (const [code, reason, suggestsRetry] of [
     t.equal(request.error.message.includes('retry'), suggestsRetry)
   })
 }
+
+void t.test('a lost call suggests retry, but a lost stream has no such option', async (t) => {
+  const sim = await simulate(t)
+  const api: any = createApi(sim.client as never)
+  const call = track(api.save({}))
+  const stream = track(readStream(api.tokens, {}).next())
+  await sim.reconnect(1012)
+  t.match(call.error.message, /\(close code 1012\); set retry/)
+  t.match(stream.error.message, /\(close code 1012\)$/)
+})
 
 void t.test('requests and joins of a closed client say why it was closed', async (t) => {
   const sim = await simulate(t)
