@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises'
 import { Type, type FastifyPluginAsyncTypebox } from '@fastify/type-provider-typebox'
 
 interface TokenAuthOptions {
@@ -7,6 +8,16 @@ interface TokenAuthOptions {
 
 const Token = Type.String({ maxLength: 8192 })
 
+// The client reconnects after a close code from 3000 to 3999, and stops after 4000 to 4999.
+const EXPIRED = [3000, 'the token has expired'] as const
+const NO_ANSWER = [3008, 'no token in time'] as const
+const UNAUTHORIZED = [4401, 'unauthorized'] as const
+
+/** When to ask for the token. The client does not answer if it has failed to fetch one. */
+const ASK_AFTER_MS = [0, 2000, 5000]
+/** When to stop waiting. It must be below `initTimeoutMs`. */
+const GIVE_UP_AFTER_MS = 9000
+
 export const schema = {
   websocket: {
     receive: Type.Union([
@@ -14,7 +25,7 @@ export const schema = {
       Type.Object({ event: Type.Literal('renew'), token: Token })
     ]),
     send: Type.Object({ event: Type.Literal('authenticate'), ref: Type.Optional(Type.String()) }),
-    answer: Type.Object({ token: Token }),
+    answer: Type.Object({ token: Type.Optional(Type.Union([Token, Type.Null()])) }),
     replies: { whoami: Type.String(), renew: Type.Null() }
   }
 }
@@ -25,12 +36,17 @@ export const tokenAuth: FastifyPluginAsyncTypebox<TokenAuthOptions> = async (app
     schema,
     websocketHandler: {
       async init (_args, ws) {
-        const { token } = await ws.ask({ event: 'authenticate' })
-        const claims = await options.verifyToken(token)
-        if (claims === undefined) {
-          return ws.stop('normal', [4401, 'unauthorized'])
+        const answer = await askRepeatedly((signal) => {
+          return ws.ask({ event: 'authenticate' }, { signal })
+        })
+        if (answer === undefined) {
+          return ws.stop('normal', NO_ANSWER)
         }
-        ws.closeAt(claims.exp * 1000, 4403, 'the token has expired')
+        const claims = answer.token ? await options.verifyToken(answer.token) : undefined
+        if (claims === undefined) {
+          return ws.stop('normal', UNAUTHORIZED)
+        }
+        ws.closeAt(claims.exp * 1000, ...EXPIRED)
         return ws.ok({ user: claims.sub })
       },
       on: {
@@ -42,11 +58,28 @@ export const tokenAuth: FastifyPluginAsyncTypebox<TokenAuthOptions> = async (app
               throw Object.assign(new Error('The token is invalid'), { statusCode: 401 })
             }
             // Replaces the earlier deadline.
-            ws.closeAt(claims.exp * 1000, 4403, 'the token has expired')
+            ws.closeAt(claims.exp * 1000, ...EXPIRED)
             return ws.reply()
           }
         }
       }
     }
   })
+}
+
+/** Resolves with the first answer to any of the questions, or with undefined if none comes. */
+async function askRepeatedly<Answer> (
+  ask: (signal: AbortSignal) => Promise<Answer>
+): Promise<Answer | undefined> {
+  const finished = new AbortController()
+  const { signal } = finished
+  const answers = ASK_AFTER_MS.map(async (ms) => {
+    await delay(ms, undefined, { signal })
+    return await ask(signal)
+  })
+  try {
+    return await Promise.race([...answers, delay(GIVE_UP_AFTER_MS, undefined, { signal })])
+  } finally {
+    finished.abort()
+  }
 }

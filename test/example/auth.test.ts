@@ -127,8 +127,11 @@ void t.test('tokens: a failed renewal leaves the connection open', async (t) => 
 })
 
 void t.test('tokens: a renewal replaces the deadline', async (t) => {
-  const { client, whoami } = await startWithTokens(t, ['ann'])
+  const { client, verified, whoami } = await startWithTokens(t, ['ann 1', 'ann 2'])
   await whoami()
+  const states: object[] = []
+  client.subscribe((state) => { states.push(state) })
   client.send({ event: 'renew', token: 'ann expired' })
-  t.strictSame(await untilClosed(client), { code: 4403, reason: 'the token has expired' })
+  await until(() => verified.includes('ann 2'))
+  t.match(states[1], { status: 'waiting', code: 3000, reason: 'the token has expired' })
 })
