@@ -194,9 +194,9 @@ export interface EngineLog {
    * no entries and `newest` is a different id. `after` has the form of an id, but may come from a
    * client.
    *
-   * `retention` is passed for replays. If it is smaller than that of the last append, the log
-   * should apply it first, as an append would, so that a reduction reaches quiet topics too. A
-   * larger one changes nothing.
+   * If `retention` is smaller than that of the last append, the log should apply it first, as an
+   * append would. A larger one changes nothing. The library itself passes none, so that reading
+   * never deletes.
    */
   read (
     topic: string, after: string | undefined, limit: number, retention?: Retention

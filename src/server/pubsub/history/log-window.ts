@@ -58,8 +58,12 @@ export class LogWindow {
   }
 
   /** Returns true if the window has every entry after this id. */
-  continues (id: string): boolean {
-    return id === this.newest || this.#indexAfter(id) < this.#entries.length
+  continues (id: string): boolean { return this.countAfter(id) !== undefined }
+
+  /** Returns the number of entries after this id, or undefined if the window lacks some of them. */
+  countAfter (id: string): number | undefined {
+    const count = this.#entries.length - this.#indexAfter(id)
+    return count > 0 || id === this.newest ? count : undefined
   }
 
   /** Returns true if `read` would return the same as the log. */
