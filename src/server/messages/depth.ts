@@ -119,7 +119,8 @@ function addChildren (container: object, children: object[]): void {
   } else if (container instanceof Map) {
     addChildren([...container.keys(), ...container.values()], children)
   } else {
-    for (const key in container) {
+    // Only own properties: the prototype of a protobufjs message leads to its whole schema.
+    for (const key of Object.keys(container)) {
       const value = (container as Record<string, unknown>)[key]
       if (isContainer(value)) children.push(value)
     }
