@@ -56,13 +56,49 @@ void t.test('ws.send calls from tasks and their callback arrive in call order', 
   t.strictSame(await receive(client, 4), ['first task', 'callback', 'result', 'second task'])
 })
 
-void t.test('a broadcast from the callback does not overtake its task', async (t) => {
+void t.test('a broadcast from the callback does not flush its task\'s messages', async (t) => {
   const client = await trigger(t, (_message, _state, ws) => {
     ws.run(() => { ws.send('task') })
     ws.server.websock.broadcast('room', 'broadcast')
     return ws.push('result')
   })
+  t.strictSame(await receive(client, 3), ['broadcast', 'result', 'task'])
+})
+
+void t.test('it follows them if the callback goes on to await', async (t) => {
+  const client = await trigger(t, async (_message, _state, ws) => {
+    ws.run(() => { ws.send('task') })
+    ws.server.websock.broadcast('room', 'broadcast')
+    await nextTurn()
+    return ws.push('result')
+  })
   t.strictSame(await receive(client, 3), ['task', 'broadcast', 'result'])
+})
+
+void t.test('it does not overtake a broadcast from the task', async (t) => {
+  const client = await trigger(t, (_message, _state, ws) => {
+    ws.run(() => { ws.server.websock.broadcast('room', 'first') })
+    ws.server.websock.broadcast('room', 'second')
+    return ws.push('result')
+  })
+  t.strictSame(await receive(client, 3), ['result', 'first', 'second'])
+})
+
+void t.test('a question from the callback does not flush its task\'s messages', async (t) => {
+  const server = await startUntyped(t, {
+    schema: { websocket: { receive: typed(), send: typed() } },
+    websocketHandler: {
+      handleIn: (_message, _state, ws) => {
+        ws.run(() => { ws.send('task') })
+        const answer: Promise<unknown> = ws.ask({ text: 'question' })
+        ws.run(() => answer)
+        return ws.push('result')
+      }
+    }
+  })
+  const client = await connectAndSend(t, server.url('/'), {})
+  t.match(await client.nextJson(), { text: 'question' })
+  t.strictSame([await client.nextJson(), await client.nextJson()], ['result', 'task'])
 })
 
 void t.test('a request that a task sends immediately follows the result', async (t) => {

@@ -11,12 +11,15 @@ export interface DeferredSendsOwner extends ConnectionCore {
 /** Each buffered message needs a few objects, so the limit must bound tiny messages too. */
 const MIN_BYTES_PER_MESSAGE = 64
 
+/** When a buffered message is sent, if the callback returns its result without awaiting. */
+type Order = 'beforeResult' | 'afterResult'
+
 interface Deferred {
-  /** A frame that a task has sent, or a broadcast. */
+  /** A frame that a task has sent, a question, or a broadcast. */
   readonly message: OutgoingFrame | PreparedMessage
   readonly bytes: number
-  /** Whether it is a broadcast on a topic that the running callback has subscribed to. */
-  readonly isFromNewTopic: boolean
+  /** `newTopic` is a broadcast on a topic that the running callback has subscribed to. */
+  readonly order: Order | 'newTopic'
   /** The topic of a broadcast. */
   readonly topic: string | undefined
 }
@@ -28,7 +31,10 @@ interface Deferred {
  *   long it takes, so that a snapshot in the result arrives before the updates to it.
  * - Messages that a task sends right after the callback has started it. They only wait for a
  *   callback that does not await anything, because a callback may await its own task. Call order
- *   comes first: when the callback itself sends a message, they are flushed ahead of it.
+ *   comes first: when the callback itself calls `ws.send`, they are flushed ahead of that message.
+ *
+ * The callback's broadcasts and questions do not flush a task's messages. They are buffered behind
+ * them, and precede the result if the callback returns it without awaiting.
  */
 export class DeferredSends {
   /** The topics that the running callback has subscribed to. */
@@ -46,6 +52,7 @@ export class DeferredSends {
   /** Whether a message that is sent now counts as a task's, and is therefore deferred. */
   #isInTask = false
   #hasTaskMessages = false
+  #hasTaskBroadcasts = false
 
   constructor (connection: DeferredSendsOwner) {
     this.#connection = connection
@@ -70,22 +77,34 @@ export class DeferredSends {
 
   /** Buffers the frames of `ws.send`. Returns false if the caller must send them now. */
   holdFrames (frames: OutgoingFrame | OutgoingFrame[]): boolean {
-    if (!this.#holdOrFlush()) return false
-    for (const frame of [frames].flat()) {
-      // Copied, because the caller may reuse its buffer when `ws.send` returns.
-      this.#defer(copyFrame(frame), Buffer.byteLength(frame.data), false)
-    }
+    // Compatibility (0.3.0): without this flush, a callback's `ws.send` would overtake the earlier
+    // calls of its task.
+    if (!this.#isInTask && this.#hasTaskMessages) this.flushTaskMessages()
+    const order = this.#chooseOrder()
+    if (order === undefined) return false
+    for (const frame of [frames].flat()) this.#deferFrame(frame, order)
     return true
+  }
+
+  /** Buffers the frame of `ws.ask`. Returns false if the caller must send it now. */
+  holdQuestion (frame: OutgoingFrame): boolean {
+    const order = this.#chooseOrder()
+    if (order !== undefined) this.#deferFrame(frame, order)
+    return order !== undefined
   }
 
   /** Buffers a broadcast. Returns false if the caller must send it now. */
   holdBroadcast (message: PreparedMessage, topic: string): boolean {
-    const isFromNewTopic = this.topics.has(topic)
-    if (!isFromNewTopic && !this.#holdOrFlush()) return false
+    let order: Deferred['order'] | undefined =
+      this.topics.has(topic) ? 'newTopic' : this.#chooseOrder()
+    if (order === undefined) return false
+    // All subscribers receive broadcasts in the same order, so none overtakes that of a task.
+    if (order === 'beforeResult' && this.#hasTaskBroadcasts) order = 'afterResult'
+    if (order === 'afterResult') this.#hasTaskBroadcasts = true
     if (this.#isFull) {
       this.#rejected ??= new Map()
       this.#rejected.set(topic, (this.#rejected.get(topic) ?? 0) + 1)
-    } else this.#defer(message, message.frame(undefined).bytes.length, isFromNewTopic, topic)
+    } else this.#defer({ message, bytes: message.frame(undefined).length, order, topic })
     return true
   }
 
@@ -103,14 +122,13 @@ export class DeferredSends {
     this.resultDelay = Promise.allSettled([this.resultDelay, promise]).then(() => {})
   }
 
-  /** Returns true if a new message must be deferred. Otherwise sends what must precede it. */
-  #holdOrFlush (): boolean {
-    // Compatibility (0.3.0): without the first flush, a callback's `ws.send` would overtake the
-    // earlier calls of its task.
-    if (!this.#isInTask && this.#hasTaskMessages) this.flushTaskMessages()
+  /** Returns undefined if a new message need not be buffered. */
+  #chooseOrder (): Order | undefined {
+    if (!this.#isInTask && !this.#hasTaskMessages) return undefined
+    if (!this.#isFull) return this.#isInTask ? 'afterResult' : 'beforeResult'
     // A full buffer does not mean that the peer is slow: it may well keep up.
-    if (this.#isInTask && this.#isFull) this.flushTaskMessages()
-    return this.#isInTask
+    this.flushTaskMessages()
+    return undefined
   }
 
   get #isFull (): boolean {
@@ -118,12 +136,21 @@ export class DeferredSends {
     return cost >= this.#connection.limits.maxBufferedBytes
   }
 
-  #defer (
-    message: Deferred['message'], bytes: number, isFromNewTopic: boolean, topic?: string
-  ): void {
-    this.#deferred.push({ message, bytes, isFromNewTopic, topic })
-    this.bytes += bytes
-    if (!isFromNewTopic) this.#hasTaskMessages = true
+  #deferFrame (frame: OutgoingFrame, order: Order): void {
+    // Copied, because the caller may reuse its buffer when `ws.send` returns.
+    const message = copyFrame(frame)
+    this.#defer({ message, bytes: Buffer.byteLength(frame.data), order, topic: undefined })
+  }
+
+  #defer (deferred: Deferred): void {
+    this.#deferred.push(deferred)
+    this.bytes += deferred.bytes
+    if (deferred.order === 'afterResult') this.#hasTaskMessages = true
+  }
+
+  /** Sends what must precede the callback's result. Called when the callback has returned it. */
+  sendBeforeResult (): void {
+    if (this.#hasTaskMessages) this.#flush(({ order }) => order === 'beforeResult')
   }
 
   /** Sends everything that is buffered. Called after the callback's result has been sent. */
@@ -141,7 +168,8 @@ export class DeferredSends {
   flushTaskMessages (): void {
     this.#isInTask = false
     this.#hasTaskMessages = false
-    this.#flush(({ isFromNewTopic }) => !isFromNewTopic)
+    this.#hasTaskBroadcasts = false
+    this.#flush(({ order }) => order !== 'newTopic')
   }
 
   #flush (isDue: (deferred: Deferred) => boolean): void {

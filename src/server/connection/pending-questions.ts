@@ -7,7 +7,7 @@ import type { OutgoingFrame } from '../../wire/frame.ts'
 
 export interface QuestionsOwner extends ConnectionCore {
   readonly delivered: number
-  sendFrames (frames: OutgoingFrame): boolean
+  sendQuestion (frame: OutgoingFrame): boolean
   workEnded (): void
 }
 
@@ -67,7 +67,7 @@ export class PendingQuestions {
     const settled = this.#questions.wait(ref, limits, () => mailbox.full ? MAILBOX_FULL_HINT : '')
     if (hasRefField(message, ref)) this.#pendingInRefField.add(ref)
     else this.#hasCustomRefs = true
-    if (!this.#connection.sendFrames(frame)) this.#questions.fail(ref, 'it reads too slowly')
+    if (!this.#connection.sendQuestion(frame)) this.#questions.fail(ref, 'it reads too slowly')
     const outcome = await settled
     this.#pendingInRefField.delete(ref)
     this.#connection.workEnded()
