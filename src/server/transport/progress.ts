@@ -10,15 +10,21 @@ interface SocketHandle {
 }
 
 /**
- * Returns how many bytes have left the stream's write buffer so far, or -1 if that buffer is empty.
- * Callers compare two readings to see whether a slow peer is making progress. `written` is the
- * total that was written to the stream.
+ * Like `countFlushed`, but returns -1 if the stream's write buffer is empty. Callers compare two
+ * readings to see whether a slow peer is making progress.
+ */
+export function countTaken (stream: Duplex, written: number): number {
+  return stream.writableLength === 0 ? -1 : countFlushed(stream, written)
+}
+
+/**
+ * Returns how many bytes have left the stream's write buffer so far. `written` is the total that
+ * was written to the stream.
  *
  * `writableLength` only drops when a whole write completes. Progress within one large write is
  * visible only on the socket's undocumented handle, which Node's own `timeout` event also reads.
  */
-export function countTaken (stream: Duplex, written: number): number {
-  if (stream.writableLength === 0) return -1
+export function countFlushed (stream: Duplex, written: number): number {
   const handle = (stream as { _handle?: SocketHandle | null })._handle
   const { bytesWritten, writeQueueSize } = handle?._parent ?? handle ?? {}
   return bytesWritten === undefined || writeQueueSize === undefined

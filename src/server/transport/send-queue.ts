@@ -8,7 +8,7 @@ import type { OutgoingFrame } from '../../wire/frame.ts'
 import { buildAnnouncement } from './announcement.ts'
 import { PreparedBatch } from './prepared-batch.ts'
 import { PreparedMessage } from './prepared-message.ts'
-import { countTaken, ProgressTimeout, SLOW_PEER_MS } from './progress.ts'
+import { countFlushed, countTaken, ProgressTimeout, SLOW_PEER_MS } from './progress.ts'
 import type { SendQueueOwner } from './send-queue-owner.ts'
 import { QUEUED_OVERHEAD_BYTES, PendingFrames, type QueuedMessage } from './pending-frames.ts'
 import { MAX_BATCH_BYTES, type BatchWriter } from './write-batcher.ts'
@@ -82,6 +82,9 @@ export class SendQueue implements BatchWriter, TickTask {
     return this.socket.writableLength + this.#owner.io.batcher.lengthOf(this) +
       (this.#broadcasts?.length ?? 0) + (this.#backlog?.bytes ?? 0)
   }
+
+  /** The bytes that have left the socket so far. */
+  get bytesFlushed (): number { return countFlushed(this.socket, this.bytesSent) }
 
   /** The bytes that have left the socket so far, or -1 if it buffers none. See `countTaken`. */
   get bytesTaken (): number { return countTaken(this.socket, this.bytesSent) }
