@@ -3,7 +3,7 @@ import { isPlainObject, toJson } from '../foreign-value.ts'
 import { buildCheck, Mismatch, rejectPromise, type Check } from './check.ts'
 import type { MessageCompilers } from './compilers.ts'
 import { buildSerialize } from './serialize.ts'
-import { hasZodCodec, zodEncode } from './zod.ts'
+import { buildZodEncode, hasZodCodec } from './zod.ts'
 
 /**
  * Builds the function that applies a `send` schema for a codec other than JSON. It returns a copy
@@ -22,13 +22,13 @@ export function buildStrip (
     return (message) => restore(JSON.parse(serialize(withPlaceholders(message))), message)
   }
   // The JSON serializer for zod encodes, whereas a validator would decode.
-  if (hasZodCodec(schema)) return (message) => zodEncode(schema, message)
+  if (hasZodCodec(schema)) return buildZodEncode(schema)
   const check = compilers.hasCustomValidator || !isStandardSchema(schema)
     ? buildCheck(schema, compilers)
     : buildStandardCheck(schema)
   return (message) => {
     const stripped = check(message)
-    if (stripped instanceof Mismatch) throw new TypeError(stripped.message)
+    if (stripped instanceof Mismatch) throw stripped.toError()
     return stripped
   }
 }

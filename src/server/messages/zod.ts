@@ -1,3 +1,5 @@
+import { getOrAdd } from '../maps.ts'
+
 /*
  * A zod 4 schema has an input side (on the wire) and an output side (in the handler). A validator
  * only goes from input to output. This file covers the other cases, through the `_zod` property
@@ -28,6 +30,9 @@ interface ZodCheck {
   readonly _zod: { readonly def: { readonly check?: string } }
 }
 
+/** The copy of each schema that has been visited, which ends the recursion. */
+type Copies = Map<ZodSchema, ZodSchema>
+
 // A `z.lazy` may create a new schema at each level, so a search cannot rely on finding a cycle.
 const MAX_SEARCHED_SCHEMAS = 10_000
 
@@ -51,14 +56,37 @@ function contains (root: unknown, predicate: (def: ZodDefinition) => boolean): b
   return false
 }
 
-/** Converts output to input, like `z.encode`. Throws when the value does not match. */
-export function zodEncode (schema: object, value: unknown): unknown {
-  const context = { direction: 'backward', async: false }
-  const result = (schema as ZodSchema)._zod.run({ value, issues: [] }, context)
-  const [issue] = result.issues
-  if (issue === undefined) return result.value
-  const path = ['message', ...issue.path ?? []].map(String).join('/')
-  throw new TypeError(`${path} does not match its schema: ${issue.code}`)
+/**
+ * Builds the function that prepares a value for sending, and throws when it does not match. Codecs
+ * convert from output to input, like `z.encode`. The parts without a codec are parsed as usual, so
+ * that a codec elsewhere in the schema does not disable their defaults and transforms.
+ */
+export function buildZodEncode (schema: object): (value: unknown) => unknown {
+  const encoder = copyForEncoding(schema as ZodSchema, new Map())
+  return (value) => {
+    const result = encoder._zod.run({ value, issues: [] }, { direction: 'backward', async: false })
+    const [issue] = result.issues
+    if (issue === undefined) return result.value
+    const path = ['message', ...issue.path ?? []].map(String).join('/')
+    throw new TypeError(`${path} does not match its schema: ${issue.code}`)
+  }
+}
+
+function copyForEncoding (schema: ZodSchema, copies: Copies): ZodSchema {
+  const { def, constr: Schema } = schema._zod
+  // Both sides of a codec or a pipe must run in the same direction.
+  if (def.type === 'pipe' && hasZodCodec(schema)) return schema
+  return getOrAdd(copies, schema, () => hasZodCodec(schema)
+    ? new Schema(mapDefinition(schema, (child) => copyForEncoding(child, copies)))
+    : alwaysForward(schema))
+}
+
+/** Returns a view of a schema that parses from input to output, even while its parent encodes. */
+function alwaysForward (schema: ZodSchema): ZodSchema {
+  const run: ZodSchema['_zod']['run'] = (payload, context) =>
+    schema._zod.run(payload, { ...context, direction: 'forward' })
+  const internals: unknown = Object.create(schema._zod, { run: { value: run } })
+  return Object.create(schema, { _zod: { value: internals } }) as ZodSchema
 }
 
 /**
@@ -68,7 +96,7 @@ export function zodEncode (schema: object, value: unknown): unknown {
 export function toOutputSchema (schema: object): object {
   const hasTransform = contains(schema, (def) =>
     def.type === 'pipe' || def.type === 'transform' || checksOf(def).some(isOverwrite))
-  return hasTransform ? copyOutputSide(schema, new Map()) as object : schema
+  return hasTransform ? copyOutputSide(schema as ZodSchema, new Map()) : schema
 }
 
 function checksOf ({ checks = [] }: ZodDefinition): readonly ZodCheck[] {
@@ -80,26 +108,31 @@ function isOverwrite (check: ZodCheck): boolean {
   return check._zod.def.check === 'overwrite'
 }
 
-function copyOutputSide (value: unknown, copies: Map<ZodSchema, ZodSchema>): unknown {
-  const copy = (child: unknown): unknown => copyOutputSide(child, copies)
-  if (Array.isArray(value)) return value.some(isZodSchema) ? value.map(copy) : value
-  if (!isZodSchema(value)) return value
-  const { def, constr: Schema, innerType } = value._zod
-  if (def.type === 'pipe') return copy(def.out)
-  const known = copies.get(value)
-  if (known !== undefined) return known
+function copyOutputSide (schema: ZodSchema, copies: Copies): ZodSchema {
+  const { def, constr: Schema } = schema._zod
+  if (def.type === 'pipe') return copyOutputSide(def.out as ZodSchema, copies)
+  return getOrAdd(copies, schema, () => new Schema({
+    ...mapDefinition(schema, (child) => copyOutputSide(child, copies)),
+    ...(def.type === 'transform' && { transform: (same: unknown) => same }),
+    checks: checksOf(def).filter((check) => !isOverwrite(check))
+  }))
+}
 
+/** Copies the definition of a schema, replacing the schemas that it contains. */
+function mapDefinition (
+  { _zod: { def, innerType } }: ZodSchema, replace: (child: ZodSchema) => ZodSchema
+): ZodDefinition {
+  const copy = (value: unknown): unknown => {
+    if (Array.isArray(value)) return value.some(isZodSchema) ? value.map(copy) : value
+    return isZodSchema(value) ? replace(value) : value
+  }
   // zod caches the target of `lazy` in a private key, which must not be carried over.
   const entries = Object.entries(def).filter(([key]) => !key.startsWith('_'))
   const fields = Object.fromEntries(entries.map(([key, child]) => [key, copy(child)]))
   // Recursion passes through `lazy` or a getter in `shape`, so both are copied on demand.
   if (def.type === 'lazy') fields.getter = () => copy(innerType)
   if (def.type === 'object') fields.shape = mapLazily(def.shape as object, copy)
-  if (def.type === 'transform') fields.transform = (same: unknown) => same
-  fields.checks = checksOf(def).filter((check) => !isOverwrite(check))
-  const schema = new Schema(fields as ZodDefinition)
-  copies.set(value, schema)
-  return schema
+  return fields as ZodDefinition
 }
 
 function mapLazily (source: object, convert: (value: unknown) => unknown): object {

@@ -18,6 +18,7 @@ import { buildReceive } from '../messages/receive.ts'
 import type { RequestKinds } from '../messages/requests/kinds.ts'
 import { buildOutgoing } from '../messages/requests/outgoing.ts'
 import { TypeToken } from '../messages/typed.ts'
+import { logExceptions } from '../messages/validator-log.ts'
 import { isCodec, type AnyCodec, type TextCodec } from '../../wire/codec.ts'
 import type { PluginContext, MountedRoute } from './route.ts'
 import type { CompilerOptions } from './compiler-options.ts'
@@ -59,7 +60,7 @@ function buildFor (
   const schemas = readSchemas(declared, name)
   const { receive, send } = schemas
   const compilers = buildMessageCompilers(instance, declared, compilerOptions)
-  const checks = buildChecks(schemas, compilers, name)
+  const checks = buildChecks(schemas, compilers, route)
   const { check, checkInfo } = checks
   const unhandled = findUnhandled(handler, receive)
   if (unhandled !== undefined) throw new FST_WEBSOCK_UNHANDLED(name, unhandled)
@@ -131,14 +132,19 @@ interface Checks {
 }
 
 function buildChecks (
-  { receive, info, answer }: RouteSchemas, compilers: MessageCompilers, route: string
+  { receive, info, answer }: RouteSchemas,
+  compilers: MessageCompilers,
+  { name, instance, declared }: MountedRoute
 ): Checks {
-  const compile = (schema: object): Check => buildCheck(schema, compilers)
-  const check = compileSchema(route, 'receive', receive, () => receive && compile(receive))
+  const compile = (key: 'receive' | 'answer', schema: object | undefined): Check | undefined => {
+    const check = compileSchema(name, key, schema, () => schema && buildCheck(schema, compilers))
+    return check && logExceptions(check, () => instance.log, { route: declared.url, schema: key })
+  }
+  const check = compile('receive', receive)
   return {
     check,
-    checkAnswer: compileSchema(route, 'answer', answer, () => answer ? compile(answer) : check),
-    checkInfo: compileSchema(route, 'info', info, () => info && buildInfoCheck(info, compilers))
+    checkAnswer: compile('answer', answer) ?? check,
+    checkInfo: compileSchema(name, 'info', info, () => info && buildInfoCheck(info, compilers))
   }
 }
 

@@ -1,0 +1,111 @@
+// Infos from other nodes arrive in their schema's input form or in its output form.
+import { validatorCompiler } from 'fastify-type-provider-zod'
+import t from 'tap'
+import * as v from 'valibot'
+import { z } from 'zod'
+import { MemoryNetwork } from '../../src/engines/memory-engine.ts'
+import { connect } from '../helpers/client.ts'
+import { addUntyped, startServer, type App, type Teardown } from '../helpers/server.ts'
+import { until } from '../helpers/until.ts'
+
+const useZod = (app: App): unknown => app.setValidatorCompiler(validatorCompiler)
+const useValibot = (app: App): unknown =>
+  app.setValidatorCompiler<v.GenericSchema>(({ schema }) => (data) => {
+    const result = v.safeParse(schema, data)
+    return result.success ? { value: result.output } : { error: new v.ValiError(result.issues) }
+  })
+
+/** Publishes infos on a worker, and returns what a connection of another node receives. */
+async function relay (
+  t: Teardown, info: object, published: object[], setUp = useZod
+): Promise<unknown[]> {
+  const network = new MemoryNetwork()
+  const received: unknown[] = []
+  const worker = await startServer(t, () => {}, { websock: { engine: network.createEngine() } })
+  const server = await startServer(t, (app) => {
+    setUp(app)
+    addUntyped(app, {
+      '/': {
+        schema: { websocket: { info } },
+        websocketHandler: {
+          async init (_args, ws) {
+            ws.subscribe('jobs')
+            await ws.subscriptionReady('jobs')
+            return ws.push('ready')
+          },
+          handleInfo: (job: unknown) => { received.push(job) }
+        }
+      }
+    })
+  }, { websock: { engine: network.createEngine() } })
+  await (await connect(t, server.url('/'))).next()
+  for (const job of published) worker.app.websock.publish('jobs', job)
+  await until(() => received.length === published.length)
+  return received
+}
+
+/** An object schema with one optional field for each case. */
+function schemaFor (cases: Array<[string, { schema: z.ZodType }]>): object {
+  return z.object(Object.fromEntries(cases.map(([kind, { schema }]) => [kind, schema.optional()])))
+}
+
+const toDate = (time: string | Date): Date => new Date(time)
+const EPOCH = '1970-01-01T00:00:00.000Z'
+const Name = z.object({ first: z.string(), last: z.string() })
+const ZOD_TRANSFORMS = {
+  'to a date': { schema: z.string().transform(toDate), from: EPOCH, to: new Date(0) },
+  'that also accepts its output': {
+    schema: z.union([z.string(), z.date()]).transform(toDate), from: EPOCH, to: new Date(0)
+  },
+  'in an array': { schema: z.array(z.string().transform(Number)), from: ['1'], to: [1] },
+  'that adds a field': {
+    schema: Name.transform((name) => ({ ...name, full: `${name.first} ${name.last}` })),
+    from: { first: 'a', last: 'b' },
+    to: { first: 'a', last: 'b', full: 'a b' }
+  },
+  'that removes a field': {
+    schema: Name.transform(({ first }) => ({ first })),
+    from: { first: 'a', last: 'b' },
+    to: { first: 'a' }
+  },
+  'that normalizes': { schema: z.string().trim().toLowerCase(), from: ' Ada ', to: 'ada' },
+  'beside one that keeps the type': {
+    schema: z.tuple([z.string().transform(toDate), z.number().transform((cents) => cents / 100)]),
+    from: [EPOCH, 1200],
+    to: [new Date(0), 12]
+  }
+}
+
+void t.test('applies zod transforms once, in whichever form an info arrives', async (t) => {
+  const cases = Object.entries(ZOD_TRANSFORMS)
+  const inputs = cases.map(([kind, { from }]) => ({ [kind]: from }))
+  const outputs = cases.map(([kind, { to }]) => ({ [kind]: to }))
+  t.strictSame(await relay(t, schemaFor(cases), [...inputs, ...outputs]), [...outputs, ...outputs])
+})
+
+void t.test('keeps an output that a second zod transform would damage', async (t) => {
+  const names = new Map([['u1', 'Ada']])
+  const cases = Object.entries({
+    rounded: { schema: z.number().transform((cents) => Math.round(cents / 100)), value: 12 },
+    lookedUp: { schema: z.string().transform((id) => names.get(id) ?? null), value: 'Ada' },
+    parsed: { schema: z.string().transform((json): unknown => JSON.parse(json)), value: 'text' },
+    suffixed: { schema: z.string().transform((line) => `${line}\n`), value: 'line\n' },
+    renamed: {
+      schema: Name.partial().transform(({ first }) => first === undefined ? {} : { name: first }),
+      value: { name: 'a' }
+    }
+  })
+  const outputs = cases.map(([kind, { value }]) => ({ [kind]: value }))
+  t.strictSame(await relay(t, schemaFor(cases), outputs), outputs)
+})
+
+void t.test('applies all valibot transforms to an info in its input form', async (t) => {
+  const info = v.object({
+    at: v.pipe(v.string(), v.transform((text) => new Date(text))),
+    price: v.pipe(v.number(), v.transform((cents) => cents / 100))
+  })
+  t.strictSame(
+    await relay(t, info, [{ at: EPOCH, price: 1200 }], useValibot),
+    [{ at: new Date(0), price: 12 }]
+  )
+})
