@@ -44,6 +44,12 @@ module.exports = {
       reason: 'it finds timers of the server by the folders of the source'
     }
   },
+  'test/connection/task-order.test.ts': {
+    'a broadcast from the callback does not overtake its task': {
+      releases: ['0.5.0'],
+      reason: "the task's messages overtook the result, which broke programs for 0.4.0"
+    }
+  },
   'test/connection/tasks.test.ts': {
     'what a task sends at once follows the result of its callback': {
       releases: ['0.4.0'],
