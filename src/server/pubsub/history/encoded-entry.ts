@@ -42,14 +42,14 @@ export class EncodedEntry<Prepared> {
   /** @param finish The serialized message, if the broadcast that stored it has already made it. */
   constructor (
     feed: EncodingFeed,
-    { id, payload }: LogEntry,
+    entry: LogEntry,
     route: KeptRoute<Prepared>,
     finish?: FinishMessage<Prepared>
   ) {
     this.#feed = feed
-    this.#id = id
-    this.#finish = finish ??
-      this.#attempt(() => route.prepareWith?.(decodeEnvelope(payload)?.body, feed.config.field))
+    this.#id = entry.id
+    this.#finish = finish ?? this.#attempt(() =>
+      route.prepareWith?.(decodeEnvelope(entry.payload)?.body, feed.config.field))
   }
 
   /** Returns the message for one cursor, or undefined if the route cannot send it. */

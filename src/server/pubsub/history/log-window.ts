@@ -1,12 +1,9 @@
-import type { LogEntry, LogPage } from '../../engine.ts'
+import type { LogPage } from '../../engine.ts'
+import type { CachedEntry } from './cached-entry.ts'
 import type { TopicConfig } from './topic-config.ts'
 
-export interface CachedEntry extends LogEntry {
-  /** Orders the entries of all topics for eviction. */
-  readonly sequence: number
-  /** When the log stored the entry, in milliseconds of `performance.now()`. */
-  readonly storedAt: number
-}
+/** This many of the newest entries are searched one by one. Older ones are found by an index. */
+const MAX_SCANNED_ENTRIES = 512
 
 /** The cached tail of one topic's log: consecutive entries, up to the newest one. */
 export class LogWindow {
@@ -25,6 +22,11 @@ export class LogWindow {
   #entries: Array<CachedEntry | undefined> = []
   /** The entries before this index have been dropped. */
   #head = 0
+  /**
+   * The places in `#entries` before `end`, by the entry's `previous`. Built for a client that is
+   * far behind, whose replay would otherwise search the whole window for each page.
+   */
+  #index: { readonly places: Map<string, number>, end: number } | undefined
 
   constructor (config: TopicConfig, newest: string) {
     this.config = config
@@ -44,8 +46,7 @@ export class LogWindow {
 
   /** Adds entries before the oldest one. */
   prepend (entries: readonly CachedEntry[]): void {
-    this.#entries = [...entries, ...this.#entries.slice(this.#head)]
-    this.#head = 0
+    if (entries.length > 0) this.#replaceEntries([...entries, ...this.#entries.slice(this.#head)])
   }
 
   dropOldest (): void {
@@ -53,9 +54,17 @@ export class LogWindow {
     this.completeUpTo = Math.min(this.completeUpTo, this.length)
     // `shift` is slow for a long array, so compact only when half of it is empty.
     if (this.#head * 2 < this.#entries.length) return
-    this.#entries = this.#entries.slice(this.#head)
-    this.#head = 0
+    this.#replaceEntries(this.#entries.slice(this.#head))
   }
+
+  #replaceEntries (entries: Array<CachedEntry | undefined>): void {
+    this.#entries = entries
+    this.#head = 0
+    this.dropIndex()
+  }
+
+  /** Frees the index, whose memory does not count towards `maxKeptBytes`. */
+  dropIndex (): void { this.#index = undefined }
 
   /** Returns true if the window has every entry after this id. */
   continues (id: string): boolean { return this.countAfter(id) !== undefined }
@@ -84,9 +93,21 @@ export class LogWindow {
   #indexAfter (id: string): number {
     const end = this.#entries.length
     if (id === this.newest) return end
-    for (let index = end - 1; index >= this.#head; index--) {
+    const scanStart = Math.max(this.#head, end - MAX_SCANNED_ENTRIES)
+    for (let index = end - 1; index >= scanStart; index--) {
       if (this.#entries[index]?.previous === id) return index
     }
-    return end
+    if (scanStart === this.#head) return end
+    const place = this.#indexUpTo(scanStart).get(id) ?? -1
+    return place >= this.#head ? place : end
+  }
+
+  #indexUpTo (end: number): ReadonlyMap<string, number> {
+    const index = (this.#index ??= { places: new Map(), end: this.#head })
+    for (; index.end < end; index.end++) {
+      const entry = this.#entries[index.end]
+      if (entry !== undefined) index.places.set(entry.previous, index.end)
+    }
+    return index.places
   }
 }
