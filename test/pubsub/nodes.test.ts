@@ -3,7 +3,6 @@ import type { WebsockOptions } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { connect, type Client } from '../helpers/client.ts'
 import { startNode, startTwo } from '../helpers/cluster.ts'
-import { startEngine } from '../helpers/engines.ts'
 import { startRoute, startServer, type Teardown } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 
@@ -69,24 +68,6 @@ void t.test('track rejects a meta above 64 levels, and 64 levels replicate', asy
   await turns()
   network.goUp()
   await arrives(2)
-})
-
-void t.test('a node that never sends its snapshot does not block readiness', async (t) => {
-  const network = new MemoryNetwork()
-  const { engine, received } = await startEngine(t, network.createEngine())
-  await engine.subscribe('p')
-  const { app } = await startNode(t, network.createEngine())
-  await until(() => received.length > 0, 'its first heartbeat')
-  const beat = '{"type":"beat","version":7,"hello":false}'
-  const sendBeat = () => engine.publish('p', Buffer.from(`\x01\x03\0\x03mum\0${beat}`))
-  await sendBeat()
-  // Keep sending heartbeats, because a silent node is removed after 3 to 4 s.
-  const heartbeats = setInterval(sendBeat, 500)
-  t.teardown(() => clearInterval(heartbeats))
-  app.websock.subscribe('r', {})
-  t.ok(await app.websock.subscriptionReady('r'))
-  t.ok(app.websock.ready())
-  t.equal(app.websock.stats().presence.nodes, 2)
 })
 
 void t.test('app.close() flushes pending publications before it stops the engine', async (t) => {

@@ -1,20 +1,23 @@
-import t from 'tap'
 import type { EngineListener } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { connect } from '../helpers/client.ts'
-import {
-  addressOf, ready, refuseTopics, startNode, startTwo, watch, type TestNode
-} from '../helpers/cluster.ts'
+import { addressOf, refuseTopics, startNode, watch, type TestNode } from '../helpers/cluster.ts'
+import { startEngine } from '../helpers/engines.ts'
 import { turns, until } from '../helpers/until.ts'
+import { test, type FrozenClock } from './frozen-clock.ts'
 
-void t.test('1,000 rejected topics are logged once, and cause one gap', async (t) => {
+function ready (clock: FrozenClock, ...nodes: TestNode[]): Promise<number> {
+  return clock.runUntil(() => nodes.every(({ app }) => app.websock.ready()))
+}
+
+test('1,000 rejected topics are logged once, and cause one gap', async (t, clock) => {
   let refuses = true
   const engine = new MemoryNetwork().createEngine()
   const node = await startNode(t, refuseTopics(engine, (topic) => refuses && /^t:room/.test(topic)))
   const { app: { websock }, logs } = node
   const [gaps, other]: [number[], number[]] = [[], []]
   const listener = { handleGap: ({ ms }: { ms: number }) => { gaps.push(ms) } }
-  const began = performance.now()
+  await ready(clock, node)
   for (let n = 0; n < 1_000; n++) websock.subscribe(`room ${n}`, listener)
   websock.subscribe('other', { handleGap: ({ ms }) => { other.push(ms) } })
   const refusals = () => logs.filter(({ msg }) => /cannot be subscribed/.test(msg))
@@ -22,21 +25,16 @@ void t.test('1,000 rejected topics are logged once, and cause one gap', async (t
   await websock.subscriptionReady('other')
   t.notOk(websock.ready())
   refuses = false
-  await ready(node)
-  await until(() => gaps.length > 0, 'a gap')
-  const gapAt = performance.now()
-  await new Promise((resolve) => setImmediate(resolve))
-  t.equal(gaps.length, 1)
-  t.ok(gaps[0]! >= 0 && gaps[0]! <= gapAt - began + 1)
+  t.equal(await ready(clock, node), 1_000, 'they are tried again after a second')
+  t.strictSame(gaps, [1_000])
   t.strictSame(other, [], 'a subscriber that missed nothing gets no gap')
   t.equal(refusals().length, 1)
   const again = logs.filter(({ msg }) => msg === 'all topics are subscribed again')
   t.equal(again.length, 1)
-  // More when the process pauses until the topics are tried again.
-  t.ok(again[0]?.['refusals'] as number >= 1_000)
+  t.equal(again[0]?.['refusals'], 1_000)
 })
 
-void t.test('handleGap waits until all topics of the subscriber are resubscribed', async (t) => {
+test('handleGap waits until all topics of the subscriber are resubscribed', async (t, clock) => {
   let refuses = false
   const network = new MemoryNetwork()
   const node = await startNode(t, refuseTopics(network.createEngine(), (topic) =>
@@ -51,22 +49,22 @@ void t.test('handleGap waits until all topics of the subscriber are resubscribed
   listen('waits', 'refused', 'other')
   const leaver = listen('leaves', 'refused', 'other')
   const joiner = listen('joins', 'other')
-  await ready(node)
+  await ready(clock, node)
   refuses = true
   network.goDown()
   network.goUp()
-  await websock.subscriptionReady('other')
+  await turns()
   websock.subscribe('new', joiner)
   await until(() => gaps.length === 1, 'a gap for the listener that began another topic')
   websock.unsubscribe('refused', leaver)
   await until(() => gaps.length === 2, 'a gap for the listener that left the refused topic')
   refuses = false
-  await until(() => gaps.length === 3, 'a gap for the listener that waits')
+  await clock.runUntil(() => gaps.length === 3)
   await turns()
   t.strictSame(gaps, ['joins', 'leaves', 'waits'])
 })
 
-void t.test('a handleGap that never settles frees its slot after 5 s', async (t) => {
+test('a handleGap that never settles frees its slot after 5 s', async (t, clock) => {
   const network = new MemoryNetwork()
   let notified = 0
   const node = await startNode(t, network.createEngine(), (app) => app.get('/stuck', {
@@ -76,16 +74,14 @@ void t.test('a handleGap that never settles frees its slot after 5 s', async (t)
     }
   }))
   for (let i = 0; i < 51; i++) await (await connect(t, node.url('/stuck'))).next()
-  await ready(node)
+  await ready(clock, node)
   network.goDown()
   network.goUp()
   await until(() => notified === 50)
-  const began = performance.now()
-  await until(() => notified === 51)
-  t.ok(performance.now() - began > 4_000)
+  t.equal(await clock.runUntil(() => notified === 51), 5_000)
 })
 
-void t.test('subscriptionReady waits for the broker, or for the unsubscribe', async (t) => {
+test('subscriptionReady waits for the broker, or for the unsubscribe', async (t, clock) => {
   let refuses = true
   const engine = new MemoryNetwork().createEngine()
   const refusing = refuseTopics(engine, (topic) => refuses && topic.startsWith('t:'))
@@ -111,28 +107,30 @@ void t.test('subscriptionReady waits for the broker, or for the unsubscribe', as
   websock.unsubscribe('two', two)
   t.equal(await waiting[1], false)
   refuses = false
+  await ready(clock, node)
   t.equal(await waiting[0], true)
-  await node.app.close()
+  await clock.runUntilSettled(node.app.close())
   t.equal(await websock.subscriptionReady('one'), false, 'after the end')
   const alone = await startNode(t, undefined)
   alone.app.websock.subscribe('one', one)
   t.equal(await alone.app.websock.subscriptionReady('one'), true)
 })
 
-void t.test('a second app cannot use the same engine object', async (t) => {
+test('a second app cannot use the same engine object', async (t) => {
   const engine = new MemoryNetwork().createEngine()
   await startNode(t, engine)
   await t.rejects(startNode(t, engine), { code: 'FST_WEBSOCK_ENGINE_IN_USE' })
 })
 
-void t.test('delivers locally during an outage, and reports a gap afterwards', async (t) => {
+test('delivers locally during an outage, and reports a gap afterwards', async (t, clock) => {
   const network = new MemoryNetwork()
-  const [one, two] = await startTwo(t, () => network.createEngine())
+  const one = await startNode(t, network.createEngine())
+  const two = await startNode(t, network.createEngine())
   const { websock } = one.app
   const [a, b] = [await one.join('r'), await two.join('r')]
   const gaps: number[] = []
   websock.subscribe('r', { handleGap: ({ ms }) => gaps.push(ms) })
-  await ready(one, two)
+  await ready(clock, one, two)
   network.goDown()
   t.notOk(websock.ready())
   for (let n = 0; n < 5; n++) websock.publish('r', `${n}`)
@@ -143,11 +141,12 @@ void t.test('delivers locally during an outage, and reports a gap afterwards', a
   t.strictSame(received.sort(), ['info 0', 'info 1', 'info 2', 'info 3', 'info 4', 'to sockets'])
   t.equal(websock.lostPublications, 7)
   const c = await two.join('while it was gone')
+  await clock.advance(1_500)
   network.goUp()
   // No lost publication arrives.
   for (const client of [a, b, c]) t.equal(await client.next(), 'gap')
-  t.strictSame([gaps.length, gaps[0]! >= 0], [1, true])
-  await ready(one, two)
+  t.strictSame(gaps, [1_800], 'since the last publication that arrived, 300 ms before the outage')
+  await ready(clock, one, two)
   websock.publish('r', 'again')
   websock.publish('while it was gone', 'there, too')
   t.equal(await b.next(), 'info again')
@@ -159,7 +158,7 @@ void t.test('delivers locally during an outage, and reports a gap afterwards', a
   ])
 })
 
-void t.test('a failed subscription is retried, and its subscribers get a gap', async (t) => {
+test('a failed subscription is retried, and its subscribers get a gap', async (t, clock) => {
   for (const how of ['refused', 'ended before it is confirmed']) {
     const network = new MemoryNetwork()
     const engine = watch(network.createEngine())
@@ -176,15 +175,15 @@ void t.test('a failed subscription is retried, and its subscribers get a gap', a
     const [client, other] = [await one.join('r'), await one.join('s')]
     await until(() => failures > 0, how)
     t.notOk(one.app.websock.ready())
+    await ready(clock, one, two)
     t.equal(await client.next(), 'gap')
-    await ready(one, two)
     for (const topic of ['r', 's']) two.app.websock.publish(topic, `to ${topic}`)
     t.equal(await client.next(), 'info to r')
     t.equal(await other.next(), 'info to s', 'no gap for another topic')
   }
 })
 
-void t.test('at most 16 MiB of publications wait for an unresponsive broker', async (t) => {
+test('at most 16 MiB of publications wait for an unresponsive broker', async (t) => {
   const { app: { websock } } = await startNode(t, {
     ...new MemoryNetwork().createEngine(),
     start: async (listener) => listener.up(),
@@ -195,14 +194,14 @@ void t.test('at most 16 MiB of publications wait for an unresponsive broker', as
   t.equal(websock.lostPublications, 24, '16 MiB are pending, a little of which is presence')
 })
 
-void t.test('a partitioned node keeps remote entries until it reconnects', async (t) => {
+test('a partitioned node keeps remote entries until it reconnects', async (t, clock) => {
   const network = new MemoryNetwork()
   const [cutOff, killed] = [network.createEngine(), network.createEngine()]
   const nodes = await Promise.all([network.createEngine(), cutOff, killed].map(async (engine) =>
     startNode(t, engine)))
   const [one, two] = nodes as [TestNode, TestNode]
   const [a, b, c] = await Promise.all(nodes.map(async (node) => node.join('r')))
-  await ready(...nodes)
+  await ready(clock, ...nodes)
   const see = async (node: TestNode, keys: string): Promise<void> => until(() =>
     node.app.websock.presence('r').map(({ key }) => key).sort().join(' ') === keys, keys)
   a?.send('track ann')
@@ -211,12 +210,16 @@ void t.test('a partitioned node keeps remote entries until it reconnects', async
   for (const node of nodes) await see(node, 'ann bob cat')
   network.goDown(cutOff)
   network.goDown(killed)
+  await clock.advance(3_000)
+  await see(one, 'ann bob cat')
+  await clock.advance(1_000)
   await see(one, 'ann')
   await see(two, 'ann bob cat')
   a?.send('track amy')
   b?.send('track ben')
   await see(two, 'ann ben bob cat')
   network.goUp(cutOff)
+  await clock.advance(5_000)
   for (const node of [one, two]) await see(node, 'amy ann ben bob')
   const changes = (): string[] => b?.received.map(String)
     .filter((text) => /^[+-]/.test(text)).map((text) => text.replace('=null', '')) ?? []
@@ -224,21 +227,44 @@ void t.test('a partitioned node keeps remote entries until it reconnects', async
   t.strictSame(changes().sort(), ['+amy', '+ann', '+ben', '+bob', '+cat', '-cat'])
 })
 
-void t.test('ref.ask rejects if the other node is silent, down or unreachable', async (t) => {
+test('ref.ask rejects if the other node is silent, down or unreachable', async (t, clock) => {
   const network = new MemoryNetwork()
   const engine = network.createEngine()
   const [one, two] = [await startNode(t, network.createEngine()), await startNode(t, engine)]
-  await ready(one, two)
+  await ready(clock, one, two)
   const client = await two.join('r')
   const ask = (address: string, timeoutMs?: number): Promise<unknown> =>
     one.app.websock.ref(address).ask({ text: '?' }, timeoutMs === undefined ? {} : { timeoutMs })
-  await t.rejects(ask('older.1', 30), { statusCode: 504, message: /30 ms have passed/ })
+  const unanswered = ask('older.1', 30)
+  await clock.runUntilSettled(unanswered)
+  await t.rejects(unanswered, { statusCode: 504, message: /30 ms have passed/ })
   const unsendable = one.app.websock.ref(addressOf(client)).ask(() => 1n)
   await t.rejects(unsendable, { code: 'FST_WEBSOCK_UNSENDABLE' })
   const asked = one.app.websock.ref(addressOf(client)).ask((ref) => ref)
   await client.next()
   await engine.stop()
+  await clock.runUntilSettled(asked)
   await t.rejects(asked, { message: 'The client did not answer: its node has ended' })
   network.goDown()
   await t.rejects(ask(addressOf(client)), { message: /the engine is not connected/ })
+})
+
+test('a node that never sends its snapshot does not block readiness', async (t, clock) => {
+  const network = new MemoryNetwork()
+  const { engine, received } = await startEngine(t, network.createEngine())
+  await engine.subscribe('p')
+  const { app } = await startNode(t, network.createEngine())
+  await until(() => received.length > 0, 'its first heartbeat')
+  const beat = '{"type":"beat","version":7,"hello":false}'
+  const sendBeat = () => engine.publish('p', Buffer.from(`\x01\x03\0\x03mum\0${beat}`))
+  await sendBeat()
+  // Keep sending heartbeats, because a silent node is removed after 3 to 4 s.
+  const heartbeats = setInterval(sendBeat, 500)
+  t.teardown(() => clearInterval(heartbeats))
+  app.websock.subscribe('r', {})
+  const subscribed = app.websock.subscriptionReady('r')
+  t.equal(await clock.runUntilSettled(subscribed), 3_000)
+  t.ok(await subscribed)
+  t.ok(app.websock.ready())
+  t.equal(app.websock.stats().presence.nodes, 2)
 })
