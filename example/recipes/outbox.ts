@@ -1,10 +1,10 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import type { FastifyPluginAsync } from 'fastify'
+import type { FastifyError, FastifyPluginAsync } from 'fastify'
 import { topic } from 'fastify-websock'
 import type { Pool } from 'pg'
 
 interface OrderChanged { event: 'order', id: number, status: string }
-interface OutboxRow { id: string, message: OrderChanged }
+interface OutboxRow { id: string, json: string }
 
 export const orders = topic<{ Message: OrderChanged }>('orders', {
   keep: { messages: 1_000, ms: 120_000 }
@@ -19,12 +19,14 @@ export const outboxRelay: FastifyPluginAsync<{ db: Pool }> = async (app, { db })
   let running: Promise<void> | undefined
 
   /** Resolves with false if the message is not confirmed, and has to be retried. */
-  async function broadcastRow ({ id, message }: OutboxRow): Promise<boolean> {
+  async function broadcastRow ({ id, json }: OutboxRow): Promise<boolean> {
+    const message = JSON.parse(json) as OrderChanged
     try {
       // The id makes a second broadcast of this row a no-op, on any node.
       return await app.websock.broadcast(orders, message, { id: ['outbox', id] }) !== undefined
     } catch (error) {
-      // A retry would fail again, and block all rows behind this one.
+      if ((error as FastifyError).code !== 'FST_WEBSOCK_UNSENDABLE') throw error
+      // The message itself is invalid. A retry would fail again, and block all rows behind it.
       app.log.error({ err: error, id }, 'dropping an invalid outbox row')
       return true
     }
@@ -32,8 +34,9 @@ export const outboxRelay: FastifyPluginAsync<{ db: Pool }> = async (app, { db })
 
   /** Resolves with true if more rows may be waiting. */
   async function relayBatch (): Promise<boolean> {
+    // The casts make the result independent of the app's type parsers.
     const { rows } = await db.query<OutboxRow>(
-      'SELECT id, message FROM outbox ORDER BY id LIMIT $1', [BATCH_SIZE]
+      'SELECT id::text, message::text AS json FROM outbox ORDER BY outbox.id LIMIT $1', [BATCH_SIZE]
     )
     const results = await Promise.all(rows.map(broadcastRow))
     if (rows.length === 0 || results.includes(false)) return false
