@@ -73,7 +73,7 @@ void t.test('schema management', { skip: skipWithout('postgres') }, async (t) =>
 
     await broadcastInSql(restricted, 3)
     t.strictSame(await readNumbers(await join(t, after, `/rooms/a?since=${position}`), 2), [2, 3])
-    t.strictSame(await readVersion(owner), { format: 1, revision: 1 })
+    t.strictSame(await readVersion(owner), { format: 1, revision: 2 })
   })
 
   await t.test('warns and works if its role may not upgrade the functions', async (t) => {
@@ -150,7 +150,7 @@ void t.test('the SQL changes only together with its revision', async (t) => {
   const sql = postgresSchema()
   const hash = createHash('sha256').update(sql).digest('hex').slice(0, 16)
   // Without a new revision, installed databases keep their old functions.
-  t.strictSame([/revision (\d+)/.exec(sql)?.[1], hash], ['1', 'e204aaf565d3c67f'])
+  t.strictSame([/revision (\d+)/.exec(sql)?.[1], hash], ['2', '4591adcfe1bbe0e9'])
 })
 
 interface Version { readonly format: number, readonly revision: number }

@@ -8,7 +8,7 @@ import { TABLES } from './sql/tables.ts'
 /** The version of the tables and of the functions' signatures. */
 export const FORMAT = 1
 /** The version of the functions' bodies. Increment it with every change to them. */
-export const REVISION = 1
+export const REVISION = 2
 
 /** Options of `postgresSchema`. */
 export interface PostgresSchemaOptions {
@@ -30,13 +30,36 @@ export const SCHEMA_OPTIONS = {
   schema: [SCHEMA_NAME, 'websock']
 } as const satisfies OptionTable<PostgresSchemaOptions>
 
-/** One statement, so that it is atomic, and works with drivers that prepare every statement. */
+const FUNCTIONS = `
+-- A function and not a row, so that a schema-only dump contains the version.
+CREATE OR REPLACE FUNCTION @schema@.schema_version(OUT format int, OUT revision int)
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$ SELECT ${FORMAT}, ${REVISION} $$;
+${NOTIFY_FUNCTIONS}${RETENTION_FUNCTIONS}${HISTORY_FUNCTIONS}${OUTBOX_FUNCTIONS}`
+
+/** The names of the functions of this revision. */
+export const FUNCTION_NAMES = FUNCTIONS.match(/(?<=FUNCTION @schema@\.)\w+/g) as readonly string[]
+
+/**
+ * One statement, so that it is atomic, and works with drivers that prepare every statement. It must
+ * contain no question mark, because Knex replaces each one with a parameter.
+ */
 const INSTALL = `-- The schema of fastify-websock/postgres: format ${FORMAT}, revision ${REVISION}.
 DO $install$
 DECLARE
   namespace oid;
   installed record;
+  earlier_functions oid[];
+  added_function regprocedure;
+  engine_role regrole;
 BEGIN
+-- An up-to-date schema needs no lock, which a migration would hold until it commits.
+IF to_regprocedure('@schema@.schema_version()') IS NOT NULL THEN
+  SELECT * INTO installed FROM @schema@.schema_version();
+  IF installed.format = ${FORMAT} AND installed.revision >= ${REVISION} THEN
+    RETURN;
+  END IF;
+END IF;
+
 -- Nodes that start together install one after the other.
 PERFORM pg_advisory_xact_lock(hashtext('fastify-websock @schema@'));
 SELECT oid INTO namespace FROM pg_namespace WHERE '"' || nspname || '"' = '@schema@';
@@ -63,11 +86,22 @@ ELSE
 ${TABLES}
 END IF;
 
--- A function and not a row, so that a schema-only dump contains the version.
-CREATE OR REPLACE FUNCTION @schema@.schema_version(OUT format int, OUT revision int)
-LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$ SELECT ${FORMAT}, ${REVISION} $$;
-${NOTIFY_FUNCTIONS}${RETENTION_FUNCTIONS}${HISTORY_FUNCTIONS}${OUTBOX_FUNCTIONS}
-REVOKE ALL ON ALL FUNCTIONS IN SCHEMA @schema@ FROM PUBLIC;
+earlier_functions := ARRAY(SELECT oid FROM pg_proc WHERE pronamespace = namespace);
+${FUNCTIONS}
+-- Replaced functions keep their grants. Added ones are for the roles that run an engine.
+FOR added_function IN
+  SELECT oid FROM pg_proc
+  WHERE pronamespace = '@schema@'::regnamespace AND oid <> ALL (earlier_functions)
+LOOP
+  EXECUTE format('REVOKE ALL ON FUNCTION %s FROM PUBLIC', added_function);
+  FOR engine_role IN
+    SELECT grantee FROM pg_proc, aclexplode(proacl)
+    -- The grantee 0 is PUBLIC.
+    WHERE oid = '@schema@.relay()'::regprocedure AND grantee <> 0
+  LOOP
+    EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %s', added_function, engine_role);
+  END LOOP;
+END LOOP;
 END $install$;
 `
 

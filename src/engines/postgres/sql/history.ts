@@ -130,7 +130,7 @@ BEGIN
       sum(length(entries.payload)) OVER (ORDER BY number) - length(entries.payload) AS bytes_before
     FROM @schema@.entries
     WHERE entries.topic = topic_key
-      AND number >= topics.oldest_number
+      AND number >= greatest(topics.oldest_number, topics.newest_number - topics.keep_messages + 1)
       AND number > coalesce(after_number, topics.newest_number - max_entries)
       AND added_at > read_at - topics.keep_ms
     ORDER BY number LIMIT max_entries

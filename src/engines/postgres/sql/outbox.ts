@@ -1,10 +1,12 @@
 import { BATCH_BYTES, MAX_MESSAGE_BYTES } from '../limits.ts'
 
 /** The maximum number of messages that one call of `relay` moves. */
-const RELAY_BATCH = 500
+export const RELAY_BATCH = 500
+/** The maximum number of messages that one scan of the outbox divides into batches. */
+const SCANNED_MESSAGES = 25_000
 /** A poll is followed by a pause of this many times its duration, up to MAX_PAUSE_MS. */
-const PAUSE_FACTOR = 10
-const MAX_PAUSE_MS = 5_000
+export const PAUSE_FACTOR = 10
+export const MAX_PAUSE_MS = 5_000
 /**
  * The maximum nesting of a message from SQL. PostgreSQL accepts JSON that is too deep for
  * `JSON.stringify`, which no node could send. This leaves room above the default `maxMessageDepth`.
@@ -46,7 +48,8 @@ DECLARE
   fields text[] := string_to_array(encoded, ' ', '');
 BEGIN
   IF encoded IS NULL OR cardinality(fields) <> 5 OR length(fields[5]) % 4 <> 0
-    OR encoded !~ '^[0-9a-f]{32} [0-9]{1,9} [0-9]{1,9} ([A-Za-z0-9_-]{22})? AQE[A-Za-z0-9+/]+=?=?$'
+    OR encoded !~
+      '^[0-9a-f]{32} [0-9]{1,9} [0-9]{1,9} ([A-Za-z0-9_-]{22}){0,1} AQE[A-Za-z0-9+/]+={0,2}$'
   THEN
     RAISE invalid_parameter_value USING MESSAGE =
       'broadcast() with one argument accepts only the result of encodeBroadcast(): in SQL, call '
@@ -82,12 +85,14 @@ BEGIN
       coalesce(jsonb_typeof(message), 'NULL')
     );
   END IF;
-  IF message @? 'strict $.**{${MAX_DEPTH + 1}}' THEN
+  IF jsonb_path_exists(message, 'strict $.**{${MAX_DEPTH + 1}}') THEN
     RAISE invalid_parameter_value USING MESSAGE =
       'the message is nested in more than ${MAX_DEPTH} levels: flatten it';
   END IF;
   -- Nodes reject prototype poisoning, so such a message would reach nobody.
-  IF message @? 'strict $.** ? (exists(@."__proto__") || exists(@."constructor"."prototype"))' THEN
+  IF jsonb_path_exists(message, 'strict $.**."__proto__"')
+    OR jsonb_path_exists(message, 'strict $.**."constructor"."prototype"')
+  THEN
     RAISE invalid_parameter_value USING MESSAGE =
       'the message must not contain the key __proto__ or constructor.prototype';
   END IF;
@@ -98,45 +103,70 @@ BEGIN
   RETURN true;
 END $$;
 
--- Moves the oldest committed messages from the outbox into the history. It has no cursor, so it
--- cannot skip a transaction that commits late.
--- min_pause_ms makes polling back off: while an old snapshot holds back VACUUM, every poll has to
--- pass all rows that were deleted since.
+-- Moves one batch of committed messages from the outbox into the history.
+-- While an old snapshot holds back VACUUM, a scan of the outbox has to pass all rows that were
+-- deleted since. So one scan lists many batches, which the session remembers for its next calls,
+-- and min_pause_ms makes polling back off. Each scan starts at the lowest number, so it finds a
+-- transaction that has committed late.
 CREATE OR REPLACE FUNCTION @schema@.relay(OUT has_more boolean, OUT min_pause_ms int)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-  started_at bigint := @schema@.now_ms();
+  setting_name text := 'websock.batches_' || '@schema@.pending'::regclass::oid;
+  -- Each batch is an array of row numbers, as text.
+  batches text[] := string_to_array(current_setting(setting_name, true), ' ');
+  needs_scan boolean := coalesce(cardinality(batches), 0) = 0;
+  started_at bigint;
   numbers bigint[];
-  batch record;
+  messages record;
   state @schema@.topics;
 BEGIN
   has_more := false;
-  PERFORM FROM @schema@.pending ORDER BY number LIMIT 1;
-  min_pause_ms := least(${PAUSE_FACTOR} * (@schema@.now_ms() - started_at), ${MAX_PAUSE_MS});
-  IF NOT FOUND THEN
-    RETURN;
+  min_pause_ms := 0;
+  IF needs_scan THEN
+    -- Waits for the locks on the table and its index, so that only the scan itself is timed.
+    PERFORM FROM @schema@.pending WHERE number = 0;
+    started_at := @schema@.now_ms();
+    batches := ARRAY(
+      SELECT array_agg(number)::text
+      FROM (
+        SELECT number,
+          (row_number() OVER by_number - 1) / ${RELAY_BATCH} AS batch_by_count,
+          (sum(bytes) OVER by_number - bytes) / ${BATCH_BYTES} AS batch_by_size
+        FROM (
+          SELECT number, length(payload) AS bytes
+          FROM @schema@.pending ORDER BY number LIMIT ${SCANNED_MESSAGES}
+        ) AS oldest
+        WINDOW by_number AS (ORDER BY number)
+      ) AS divided
+      GROUP BY batch_by_count, batch_by_size ORDER BY batch_by_count, batch_by_size
+    );
+    min_pause_ms := least(${PAUSE_FACTOR} * (@schema@.now_ms() - started_at), ${MAX_PAUSE_MS});
+    IF cardinality(batches) = 0 THEN
+      RETURN;
+    END IF;
   END IF;
 
   PERFORM FROM @schema@.engine FOR UPDATE;
-  SELECT
-    array_agg(number) FILTER (WHERE bytes_before < ${BATCH_BYTES}),
-    count(*) = ${RELAY_BATCH} OR coalesce(max(bytes_before), 0) >= ${BATCH_BYTES}
-  INTO numbers, has_more
-  FROM (
-    SELECT number, sum(length(payload)) OVER (ORDER BY number) - length(payload) AS bytes_before
-    FROM @schema@.pending ORDER BY number LIMIT ${RELAY_BATCH}
-  ) AS oldest;
-
-  FOR batch IN
-    WITH taken AS (DELETE FROM @schema@.pending WHERE number = ANY (numbers) RETURNING *)
-    SELECT topic, max(keep_messages) AS keep_messages, max(keep_ms) AS keep_ms,
-      array_agg(mark ORDER BY number) AS marks, array_agg(payload ORDER BY number) AS payloads
-    FROM taken GROUP BY topic
   LOOP
-    state := @schema@.open_topic(batch.topic);
-    state.keep_messages := batch.keep_messages;
-    state.keep_ms := batch.keep_ms;
-    PERFORM @schema@.store(state, batch.marks, batch.payloads);
+    numbers := batches[1];
+    batches := batches[2:];
+    FOR messages IN
+      WITH taken AS (DELETE FROM @schema@.pending WHERE number = ANY (numbers) RETURNING *)
+      SELECT topic, max(keep_messages) AS keep_messages, max(keep_ms) AS keep_ms,
+        array_agg(mark ORDER BY number) AS marks, array_agg(payload ORDER BY number) AS payloads
+      FROM taken GROUP BY topic
+    LOOP
+      state := @schema@.open_topic(messages.topic);
+      state.keep_messages := messages.keep_messages;
+      state.keep_ms := messages.keep_ms;
+      PERFORM @schema@.store(state, messages.marks, messages.payloads);
+    END LOOP;
+    -- Nothing is found of a batch that another session has relayed.
+    EXIT WHEN FOUND OR cardinality(batches) = 0;
   END LOOP;
+
+  -- A rollback restores the setting together with the rows.
+  PERFORM set_config(setting_name, array_to_string(batches, ' '), false);
+  has_more := cardinality(batches) > 0 OR NOT needs_scan;
 END $$;
 `

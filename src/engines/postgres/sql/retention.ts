@@ -1,4 +1,5 @@
 import { MIN_DEDUP_MS, MIN_MARKS } from '../../shared/dedup-limits.ts'
+import { MAX_PAYLOAD_BYTES } from '../limits.ts'
 
 /** An unused topic's newest id is remembered for this long, or for its `keep.ms` if longer. */
 export const TOPIC_RETENTION_MS = 24 * 60 * 60_000
@@ -7,6 +8,9 @@ const TOPIC_SWEEP_MS = 60_000
 /** These two limit how long a sweep holds the writer lock. */
 const MAX_SWEEP_MS = 20
 const MAX_SWEPT_MARKS = 5_000
+/** How much of a topic is deleted at a time. It is more than a batch adds, so deletion keeps up. */
+const MAX_DELETED_ENTRIES = 2_000
+const MAX_DELETED_BYTES = 16 * MAX_PAYLOAD_BYTES
 
 /** The functions that load and save the state of a topic, and delete what has expired. */
 export const RETENTION_FUNCTIONS = `
@@ -41,21 +45,34 @@ BEGIN
   RETURN state;
 END $$;
 
--- Deletes the entries that exceed the topic's retention, and stores its row.
+-- Stores a topic's row, and deletes a limited amount of the entries that exceed its retention.
+-- read() hides the others until a later call or sweep() has deleted them.
 CREATE OR REPLACE FUNCTION @schema@.save_topic(state @schema@.topics) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   expired_at bigint := @schema@.now_ms() - state.keep_ms;
+  first_postponed bigint := state.oldest_number + ${MAX_DELETED_ENTRIES};
   first_kept bigint := greatest(state.oldest_number, state.newest_number - state.keep_messages + 1);
 BEGIN
   first_kept := coalesce(
     (
       SELECT number FROM @schema@.entries
-      WHERE topic = state.topic AND number >= first_kept AND added_at > expired_at
+      WHERE topic = state.topic AND number >= least(first_kept, first_postponed)
+        AND (added_at > expired_at OR number >= first_postponed)
       ORDER BY number LIMIT 1
     ),
     state.newest_number + 1
   );
+  -- Fewer entries cannot exceed the limit in bytes.
+  IF first_kept - state.oldest_number > ${MAX_DELETED_BYTES / MAX_PAYLOAD_BYTES} THEN
+    SELECT coalesce(min(number), first_kept) INTO first_kept
+    FROM (
+      SELECT number, sum(length(payload)) OVER (ORDER BY number) AS total_bytes
+      FROM @schema@.entries
+      WHERE topic = state.topic AND number >= state.oldest_number AND number < first_kept
+    ) AS excess
+    WHERE total_bytes > ${MAX_DELETED_BYTES};
+  END IF;
   -- The lower bound skips deleted rows that VACUUM has not removed yet.
   DELETE FROM @schema@.entries
   WHERE topic = state.topic AND number >= state.oldest_number AND number < first_kept;
@@ -108,12 +125,22 @@ DECLARE
   sender_ms bigint := greatest(state.keep_ms, ${MIN_DEDUP_MS});
   topic_expiry bigint := state.used_at + greatest(state.keep_ms, ${TOPIC_RETENTION_MS});
   next_expiry bigint := @schema@.sweep_marks(state);
+  oldest record;
 BEGIN
   IF next_expiry <= started_at THEN
     -- The topic remains due, so sweep() continues with its other marks.
     RETURN;
   END IF;
   PERFORM @schema@.save_topic(state);
+  SELECT number, added_at + state.keep_ms AS expires_at INTO oldest FROM @schema@.entries
+  WHERE topic = state.topic
+    AND number >= (SELECT oldest_number FROM @schema@.topics WHERE topic = state.topic)
+  ORDER BY number LIMIT 1;
+  IF oldest.expires_at <= started_at OR oldest.number <= state.newest_number - state.keep_messages
+  THEN
+    -- Likewise for its other entries.
+    RETURN;
+  END IF;
   DELETE FROM @schema@.senders WHERE topic = state.topic AND used_at + sender_ms <= started_at;
   IF topic_expiry <= started_at THEN
     DELETE FROM @schema@.topics WHERE topic = state.topic;
@@ -124,10 +151,7 @@ BEGIN
     next_expiry,
     topic_expiry,
     (SELECT min(used_at) + sender_ms FROM @schema@.senders WHERE topic = state.topic),
-    (
-      SELECT added_at + state.keep_ms FROM @schema@.entries
-      WHERE topic = state.topic ORDER BY number LIMIT 1
-    )
+    oldest.expires_at
   );
   UPDATE @schema@.topics SET sweep_at = greatest(next_expiry, started_at + ${TOPIC_SWEEP_MS})
   WHERE topic = state.topic;
