@@ -4,17 +4,18 @@ import type { KeptTopic } from '../server/handler/topic.ts'
 import { integer, resolveOptions, type OptionTable } from '../server/options/check.ts'
 import type { MessageId } from '../server/pubsub/history/message-id.ts'
 import {
-  isPool, type PoolWithClient, type PostgresPool, type Query
+  findPool, type PoolWithClient, type PostgresPool, type Query
 } from './postgres/connection.ts'
 import { buildBroadcastArgument } from './postgres/encode-broadcast.ts'
 import { encodeFrame, topicKeyOf } from './postgres/frames.ts'
 import { PostgresLog } from './postgres/history.ts'
 import { MAX_PAYLOAD_BYTES } from './postgres/limits.ts'
 import { Poller } from './postgres/poller.ts'
+import type { Primary } from './postgres/primary.ts'
 import {
   buildSchemaSql, quoteIdentifier, SCHEMA_OPTIONS, type PostgresSchemaOptions
 } from './postgres/schema.ts'
-import { Session, type Primary } from './postgres/session.ts'
+import { Session } from './postgres/session.ts'
 import { BrokerLink } from './shared/broker-link.ts'
 import type { BuiltInEngine } from './shared/built-in-engine.ts'
 
@@ -47,6 +48,11 @@ const OPTIONS = {
 
 /** The mean delay before a reconnect. It is jittered, so that nodes do not reconnect together. */
 const RECONNECT_MS = 500
+/**
+ * The delay doubles up to this with each rejected login, which costs the server a process and may
+ * lock the account. It stays short while the server is unavailable, so that failovers end quickly.
+ */
+const MAX_RECONNECT_MS = 8_000
 
 /**
  * Creates an engine (a pub/sub adapter) that connects the nodes of an app through PostgreSQL, and
@@ -55,21 +61,22 @@ const RECONNECT_MS = 500
  * The engine opens two connections of its own with the settings of `pool`. It does not use, change
  * or close `pool` itself. The settings must not lead to a pooler in transaction mode.
  *
- * @param pool A `Pool` of `pg` 8.
+ * @param pool A `Pool` of `pg` 8, or the decorator `app.pg` of `@fastify/postgres`.
  * @throws FST_WEBSOCK_INVALID_CLIENT, FST_WEBSOCK_INVALID_OPTION, FST_WEBSOCK_UNKNOWN_OPTION
  * @example
  * const pool = new pg.Pool({ connectionString: process.env.POSTGRES_URL })
  * await app.register(websock, { engine: postgresEngine(pool) })
  */
 export function postgresEngine (
-  pool: PostgresPool, options: PostgresEngineOptions = {}
+  pool: PostgresPool | { readonly pool: PostgresPool }, options: PostgresEngineOptions = {}
 ): BuiltInEngine {
   const { schema, pollMs } = resolveOptions(options, OPTIONS, 'of postgresEngine')
-  if (!isPool(pool)) {
+  const pgPool = findPool(pool)
+  if (pgPool === undefined) {
     // Only the type is shown, because a connection string or a client contains the password.
     throw new FST_WEBSOCK_INVALID_CLIENT('postgresEngine', 'a `Pool` of `pg` 8', typeof pool)
   }
-  return new PostgresEngine(pool, schema, pollMs)
+  return new PostgresEngine(pgPool, schema, pollMs)
 }
 
 /**
@@ -115,6 +122,7 @@ class PostgresEngine implements BuiltInEngine {
   readonly #topics = new Map<string, string>()
   #session: Session | undefined
   #reconnectTimer: NodeJS.Timeout | undefined
+  #reconnectMs = RECONNECT_MS
   /** The server of the last session, and when this engine first connected to it. */
   #lastPrimary: { readonly id: string, readonly connectedAt: number } | undefined
 
@@ -201,8 +209,12 @@ class PostgresEngine implements BuiltInEngine {
 
   #onFailure (reason: unknown): void {
     this.#topics.clear()
+    const isRejected = this.#session?.isLoginRejected === true
+    if (!isRejected) this.#reconnectMs = RECONNECT_MS
+    const delayMs = this.#reconnectMs * (0.5 + Math.random())
+    if (isRejected) this.#reconnectMs = Math.min(2 * this.#reconnectMs, MAX_RECONNECT_MS)
     // Scheduled first, because the listener may call `stop`, which cancels it.
-    this.#reconnectTimer = setTimeout(() => this.#connect(), RECONNECT_MS * (0.5 + Math.random()))
+    this.#reconnectTimer = setTimeout(() => this.#connect(), delayMs)
     this.#link.down(reason)
   }
 }

@@ -1,7 +1,8 @@
 import { execFileSync } from 'node:child_process'
-import { symlinkSync } from 'node:fs'
+import { existsSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import type * as Local from '../../src/engines/local-engine.ts'
+import type * as Postgres from '../../src/engines/postgres-engine.ts'
 import type * as Redis from '../../src/engines/redis-engine.ts'
 import type * as Websock from '../../src/index.ts'
 import { createFolder } from '../helpers/brokers.ts'
@@ -9,8 +10,8 @@ import type { Teardown } from '../helpers/server.ts'
 
 const ROOT = join(__dirname, '../..')
 
-/** The exports of one version: its main entry, and the Redis and local engines. */
-export type Release = typeof Websock & typeof Redis & typeof Local
+/** The exports of one version: its main entry, and its Redis, local and PostgreSQL engines. */
+export type Release = typeof Websock & typeof Redis & typeof Local & typeof Postgres
 
 export function loadCurrent (): Release { return load(ROOT) }
 
@@ -24,6 +25,10 @@ export function loadRelease (t: Teardown, commit: string): Release {
 }
 
 function load (root: string): Release {
-  const entries = ['index', 'engines/redis-engine', 'engines/local-engine']
-  return Object.assign({}, ...entries.map((entry) => require(join(root, `src/${entry}.ts`))))
+  const entries = [
+    'index', 'engines/redis-engine', 'engines/local-engine', 'engines/postgres-engine'
+  ]
+  // Releases before 0.5.0 have no PostgreSQL engine.
+  const files = entries.map((entry) => join(root, `src/${entry}.ts`)).filter(existsSync)
+  return Object.assign({}, ...files.map((file) => require(file)))
 }

@@ -16,6 +16,8 @@ export interface PoolWithClient extends PostgresPool {
 interface PgClient extends EventEmitter {
   /** Undefined in a client of `pg-native`. */
   readonly connection?: { readonly stream: Duplex }
+  /** Whether results are requested in the binary format. */
+  binary: boolean
   connect (): Promise<unknown>
   query (query: object): Promise<{ rows: unknown[] }>
   end (): Promise<void>
@@ -27,7 +29,14 @@ export type Query = <Row>(text: string, ...values: unknown[]) => Promise<Row[]>
 /** The application may have replaced the type parsers of `pg` for the whole process. */
 const PARSE_AS_TEXT = { getTypeParser: () => String }
 
-export function isPool (pool: unknown): pool is PoolWithClient {
+/** Returns the argument if it is a pool, or the pool inside the decorator of @fastify/postgres. */
+export function findPool (argument: unknown): PoolWithClient | undefined {
+  // The decorator has a `Client` too, but no settings, so it would connect to the default database.
+  const inner = (argument as { pool?: unknown } | null | undefined)?.pool
+  return [inner, argument].find(isPool)
+}
+
+function isPool (pool: unknown): pool is PoolWithClient {
   return typeof (pool as Partial<PoolWithClient> | null | undefined)?.Client === 'function'
 }
 
@@ -42,6 +51,8 @@ export class PostgresConnection {
   constructor (pool: PoolWithClient, onError: (reason: unknown) => void) {
     // The options must not be copied, because the password is not enumerable.
     this.#client = new pool.Client(pool.options).on('error', onError)
+    // Rows are parsed as text, and a query cannot override this setting of the pool.
+    this.#client.binary = false
     if (this.#client.connection === undefined) {
       throw new Error('postgresEngine does not support pg-native: give it a `new pg.Pool()`')
     }

@@ -2,6 +2,9 @@
 const INSUFFICIENT_PRIVILEGE = '42501'
 const READ_ONLY_TRANSACTION = '25006'
 const LOCK_NOT_AVAILABLE = '55P03'
+const PROGRAM_LIMIT_EXCEEDED = '54000'
+/** The class of the errors of a server that is starting or shutting down. */
+const OPERATOR_INTERVENTION = '57'
 
 /** Adds the remedy to an error of PostgreSQL that an operator can fix. Returns others unchanged. */
 export function explainError (error: unknown, quotedSchema: string): unknown {
@@ -12,6 +15,21 @@ export function explainError (error: unknown, quotedSchema: string): unknown {
 
 export function isPrivilegeError (error: unknown): boolean {
   return sqlStateOf(error) === INSUFFICIENT_PRIVILEGE
+}
+
+export function isLockTimeout (error: unknown): boolean {
+  return sqlStateOf(error) === LOCK_NOT_AVAILABLE
+}
+
+/** A full notification queue has no code of its own, and the message may be translated. */
+export function mayBeFullQueue (error: unknown): boolean {
+  return sqlStateOf(error) === PROGRAM_LIMIT_EXCEEDED
+}
+
+/** Whether a running server has rejected a login or a statement. False for network errors. */
+export function isRejection (error: unknown): boolean {
+  const isFromServer = error instanceof Error && 'severity' in error
+  return isFromServer && !String(sqlStateOf(error)).startsWith(OPERATOR_INTERVENTION)
 }
 
 /** Returns the remedy for missing privileges. */

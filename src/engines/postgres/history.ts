@@ -37,6 +37,8 @@ const MAX_APPENDS = 200
 const MAX_READS = 32
 /** Storing a row takes about as long as storing this many bytes of payload. */
 const ROW_COST_BYTES = 1_000
+/** The ids of this many messages fit into a socket's buffer, even if the node does not read. */
+const MAX_BUFFERED_IDS = 200
 
 /** The message history in PostgreSQL. It batches calls of the functions in `sql/history.ts`. */
 export class PostgresLog implements EngineLog {
@@ -95,38 +97,70 @@ export class PostgresLog implements EngineLog {
   }
 
   async #appendAll (calls: AppendCall[]): Promise<AddedMessage[][]> {
-    const rows = await this.#query<{ added: string }>(`
-      SELECT ${this.#schema}.append(topic, sender, max_messages, max_ms, messages) AS added
+    const append = `
+      SELECT jsonb_agg(${this.#schema}.append(topic, sender, max_messages, max_ms, messages))::text
+        AS added
       FROM ROWS FROM (
         unnest($1::uuid[]), unnest($2::text[]), unnest($3::int[]), unnest($4::bigint[]),
         jsonb_array_elements($5)
-      ) AS calls (topic, sender, max_messages, max_ms, messages)`,
-    calls.map(({ topic }) => topic),
-    calls.map(({ sender }) => sender),
-    calls.map(({ retention }) => retention.messages),
-    calls.map(({ retention }) => retention.ms),
-    JSON.stringify(calls.map(({ messages }) => messages)))
-    return rows.map(({ added }) => JSON.parse(added) as AddedMessage[])
+      ) AS calls (topic, sender, max_messages, max_ms, messages)`
+    const values = [
+      calls.map(({ topic }) => topic),
+      calls.map(({ sender }) => sender),
+      calls.map(({ retention }) => retention.messages),
+      calls.map(({ retention }) => retention.ms),
+      JSON.stringify(calls.map(({ messages }) => messages))
+    ]
+    const count = calls.reduce((sum, { messages }) => sum + messages.length, 0)
+    let rows: Array<{ added: string }>
+    if (count <= MAX_BUFFERED_IDS) {
+      rows = await this.#query(append, ...values)
+    } else {
+      // A large result is fetched after the commit, which releases the writer lock.
+      await this.#query(`SELECT set_config('websock.added', (${append}), false) IS NULL`, ...values)
+      rows = await this.#query("SELECT current_setting('websock.added') AS added")
+    }
+    const [{ added }] = rows as [{ added: string }]
+    return JSON.parse(added) as AddedMessage[][]
   }
 
+  /**
+   * A read that creates or changes a topic takes the writer lock, and holds it until its result is
+   * sent, which takes long if the node is slow. Such a statement therefore returns only the empty
+   * pages, and is repeated for the others. It is recognized by its transaction id.
+   */
   async #readAll (calls: ReadCall[]): Promise<LogPage[]> {
+    const pages = await this.#readPages(calls)
+    if (pages.size === calls.length) return [...pages.values()]
+    // The retention has been applied, and could only make the next read take the lock again.
+    return this.#readAll(calls.map((call) => ({ ...call, retention: undefined })))
+  }
+
+  /** Resolves with the pages that the statement returns, by the index of their call. */
+  async #readPages (calls: ReadCall[]): Promise<Map<string, LogPage>> {
+    // Because of the sort, all calls have run before the first row is filtered.
     const rows = await this.#query<ReadRow>(`
-      SELECT calls.ordinal - 1 AS call, newest_id AS newest, id, previous_id AS previous,
-        age_ms AS age, encode(payload, 'base64') AS payload
-      FROM unnest($1::uuid[], $2::text[], $3::int[], $4::int[], $5::bigint[]) WITH ORDINALITY
-          AS calls (topic, after_id, max_entries, max_messages, max_ms, ordinal),
-        ${this.#schema}.read(topic, after_id, max_entries, max_messages, max_ms) WITH ORDINALITY
-          AS page
-      ORDER BY calls.ordinal, page.ordinality`,
+      WITH pages AS MATERIALIZED (
+        SELECT calls.ordinal - 1 AS call, page.*
+        FROM unnest($1::uuid[], $2::text[], $3::int[], $4::int[], $5::bigint[]) WITH ORDINALITY
+            AS calls (topic, after_id, max_entries, max_messages, max_ms, ordinal),
+          ${this.#schema}.read(topic, after_id, max_entries, max_messages, max_ms) WITH ORDINALITY
+            AS page
+        ORDER BY call, page.ordinality
+      )
+      SELECT call, newest_id AS newest, id, previous_id AS previous, age_ms AS age,
+        encode(payload, 'base64') AS payload
+      FROM pages WHERE id IS NULL OR pg_current_xact_id_if_assigned() IS NULL`,
     calls.map(({ topic }) => topic),
     calls.map(({ after }) => after),
     calls.map(({ limit }) => limit),
     calls.map(({ retention }) => retention?.messages),
     calls.map(({ retention }) => retention?.ms))
 
-    const pages: Array<{ newest: string, entries: LogEntry[] }> = []
+    const pages = new Map<string, { newest: string, entries: LogEntry[] }>()
     for (const { call, newest, id, previous, age, payload } of rows) {
-      const page = pages[Number(call)] ??= { newest, entries: [] }
+      const page = pages.get(call) ?? { newest, entries: [] }
+      pages.set(call, page)
       if (id === null) continue
       const bytes = Buffer.from(payload, 'base64')
       page.entries.push({ id, previous, payload: bytes, ageMs: Number(age) })

@@ -2,8 +2,9 @@ import { withTimeout } from '../../server/with-timeout.ts'
 import { BrokerProbe } from '../shared/broker-probe.ts'
 import { Batcher } from './batcher.ts'
 import { PostgresConnection, type PoolWithClient, type Query } from './connection.ts'
-import { explainError } from './explain-error.ts'
+import { explainError, isRejection, mayBeFullQueue } from './explain-error.ts'
 import { FrameDecoder } from './frames.ts'
+import { identifyPrimary, type Primary } from './primary.ts'
 import { quoteIdentifier } from './schema.ts'
 import { applySettings, checkNotifications, prepareSchema } from './setup.ts'
 
@@ -21,14 +22,6 @@ export interface SessionOptions {
   readonly onFailure: (reason: unknown) => void
 }
 
-/** The server that a session is connected to. */
-export interface Primary {
-  /** Changes with a restart or a failover. */
-  readonly id: string
-  /** The earliest time at which it may have become the primary, in ms of `performance.now()`. */
-  readonly since: number
-}
-
 const OPEN_TIMEOUT_MS = 10_000
 
 /**
@@ -44,6 +37,7 @@ export class Session {
   readonly #storage: PostgresConnection
   readonly #publications: Batcher<Buffer, unknown>
   readonly #closing = new AbortController()
+  #isLoginRejected = false
 
   /** Throws if `pg` rejects the pool's settings. */
   constructor (options: SessionOptions) {
@@ -57,6 +51,9 @@ export class Session {
 
   /** Aborts when the session closes. */
   get signal (): AbortSignal { return this.#closing.signal }
+
+  /** Whether the server has rejected the login, for example because of a wrong password. */
+  get isLoginRejected (): boolean { return this.#isLoginRejected }
 
   /** Connects and prepares the database. Never rejects: it calls `onOpen` or `onFailure`. */
   async open (): Promise<void> {
@@ -89,6 +86,12 @@ export class Session {
     try {
       return await connection.query<Row>(text, ...values)
     } catch (error) {
+      if (mayBeFullQueue(error)) {
+        // PostgreSQL frees the queue only after a successful NOTIFY, or in this function. Without
+        // it, a queue that was full once would stay full.
+        const { onWarning } = this.#options
+        await connection.query('SELECT pg_notification_queue_usage()').catch(onWarning)
+      }
       throw explainError(error, this.#schema)
     }
   }
@@ -101,13 +104,18 @@ export class Session {
 
   async #handshake (): Promise<Primary> {
     const connections = [this.#pubsub, this.#storage]
-    await Promise.all(connections.map((connection) => connection.connect()))
-    await checkNotifications(this.#pubsub, this.#storage)
+    try {
+      await Promise.all(connections.map((connection) => connection.connect()))
+    } catch (error) {
+      this.#isLoginRejected = isRejection(error)
+      throw error
+    }
+    await checkNotifications(this.#pubsub, this.query)
     await Promise.all(connections.map(({ query }) => applySettings(query)))
     await prepareSchema(this.#storage.query, this.#options.schema, this.#options.onWarning)
     await this.#listen()
     const installation = await this.#identifyInstallation(this.#storage)
-    const primary = await this.#identifyPrimary()
+    const primary = await identifyPrimary(this.#storage.query)
     this.signal.throwIfAborted()
     for (const connection of connections) this.#startHeartbeat(connection, installation)
     return primary
@@ -134,15 +142,6 @@ export class Session {
       throw new Error('the database is read-only: postgresEngine needs a writable primary')
     }
     return row?.id
-  }
-
-  async #identifyPrimary (): Promise<Primary> {
-    // A promoted standby became the primary after the last transaction that it replayed.
-    const [{ id, age_ms: ageMs }] = await this.#storage.query(`
-      SELECT date_part('epoch', pg_postmaster_start_time()) AS id, 1000 * date_part(
-        'epoch', now() - greatest(pg_postmaster_start_time(), pg_last_xact_replay_timestamp())
-      ) AS age_ms`) as [{ id: string, age_ms: string }]
-    return { id, since: performance.now() - Number(ageMs) }
   }
 
   #startHeartbeat (connection: PostgresConnection, installation: string | undefined): void {

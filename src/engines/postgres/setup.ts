@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto'
 import { withTimeout } from '../../server/with-timeout.ts'
 import type { PostgresConnection, Query } from './connection.ts'
-import { describeGrants, isPrivilegeError } from './explain-error.ts'
-import { buildSchemaSql, quoteIdentifier } from './schema.ts'
+import { describeGrants, isLockTimeout, isPrivilegeError } from './explain-error.ts'
+import { buildSchemaSql, FORMAT, FUNCTION_NAMES, quoteIdentifier } from './schema.ts'
 
 /** A backend that waits for a lock outlives its client, so without a limit retries pile up. */
 const LOCK_TIMEOUT_MS = 2_000
@@ -13,6 +13,10 @@ const SESSION_SETTINGS = `
   -- A function in "public" with a closer signature would be called instead of a built-in one.
   SET search_path = pg_catalog, pg_temp;
   SET lock_timeout = ${LOCK_TIMEOUT_MS};
+  -- A statement that cannot be divided, such as clearing a topic, would fail at every retry.
+  SET statement_timeout = 0;
+  -- Otherwise a NULL in an array parameter is read as the string "NULL".
+  SET array_nulls = on;
   -- The functions read after they have taken the writer lock, and must see the latest commits.
   SET default_transaction_isolation = 'read committed';
   -- Disconnects a frozen node, whose session would hold back VACUUM and the notification queue.
@@ -23,11 +27,11 @@ const SESSION_SETTINGS = `
   SET jit = off`
 
 /**
- * Rejects unless `listener` receives a notification from `sender`. A pooler in transaction mode
- * accepts LISTEN, but delivers nothing.
+ * Rejects unless `listener` receives a notification from the connection of `send`. A pooler in
+ * transaction mode accepts LISTEN, but delivers nothing.
  */
 export async function checkNotifications (
-  listener: PostgresConnection, sender: PostgresConnection
+  listener: PostgresConnection, send: Query
 ): Promise<void> {
   const echoChannel = `websock_echo_${randomUUID()}`
   const echo = new Promise<void>((resolve) => {
@@ -36,7 +40,7 @@ export async function checkNotifications (
     })
   })
   await listener.query(`LISTEN ${quoteIdentifier(echoChannel)}`)
-  await sender.query(
+  await send(
     `SELECT set_config('lock_timeout', '${LOCK_TIMEOUT_MS}', true), pg_notify($1, '')`, echoChannel
   )
   try {
@@ -64,12 +68,14 @@ export async function prepareSchema (
   try {
     await query(buildSchemaSql({ schema }))
   } catch (error) {
-    if (!isPrivilegeError(error) || !await isInstalled(query, schema)) throw error
-    // Rejects if the role may not use the schema at all. Otherwise only the upgrade has failed,
-    // and the engine can work with every revision of its format.
-    await query(`SELECT ${quotedSchema}.schema_version()`)
-    warn(new Error(`the functions in the schema ${quotedSchema} are outdated, and the engine's ` +
-      'role may not replace them: run postgresSchema() as their owner', { cause: error }))
+    const mayBeUsable = isPrivilegeError(error) || isLockTimeout(error)
+    if (!mayBeUsable || !await hasSupportedFormat(query, schema)) throw error
+    // Only the upgrade has failed, and the engine can work with every revision of its format.
+    const problem = isPrivilegeError(error)
+      ? "the engine's role may not replace them: run postgresSchema() as their owner"
+      : 'another transaction is replacing them: run postgresSchema() if it does not commit'
+    const message = `the functions in the schema ${quotedSchema} are outdated, and ${problem}`
+    warn(new Error(message, { cause: error }))
   }
   const missing = await findMissingPrivileges(query, quotedSchema)
   if (missing.length > 0) {
@@ -77,14 +83,22 @@ export async function prepareSchema (
   }
 }
 
-async function isInstalled (query: Query, schema: string): Promise<boolean> {
+/** Rejects if the role may not use the schema at all. */
+async function hasSupportedFormat (query: Query, schema: string): Promise<boolean> {
   const tables = await query(
     "SELECT FROM pg_tables WHERE schemaname = $1 AND tablename = 'engine'", schema
   )
-  return tables.length > 0
+  if (tables.length === 0) return false
+  const [version] = await query<{ format: string }>(
+    `SELECT format FROM ${quoteIdentifier(schema)}.schema_version()`
+  )
+  return Number(version?.format) === FORMAT
 }
 
-/** Returns the names of the tables and functions that the role cannot fully use. */
+/**
+ * Returns the names of the tables and functions that the role cannot fully use. It ignores the
+ * functions of later revisions, which this node may never need.
+ */
 async function findMissingPrivileges (query: Query, quotedSchema: string): Promise<string[]> {
   const rows = await query<{ name: string }>(`
     SELECT relname AS name
@@ -93,7 +107,8 @@ async function findMissingPrivileges (query: Query, quotedSchema: string): Promi
       AND NOT has_table_privilege(oid, privilege)
     UNION
     SELECT proname FROM pg_proc
-    WHERE pronamespace = $1::regnamespace AND NOT has_function_privilege(oid, 'EXECUTE')
-    ORDER BY name`, quotedSchema)
+    WHERE pronamespace = $1::regnamespace AND proname = ANY ($2)
+      AND NOT has_function_privilege(oid, 'EXECUTE')
+    ORDER BY name`, quotedSchema, FUNCTION_NAMES)
   return rows.map(({ name }) => name)
 }

@@ -1,0 +1,114 @@
+import Fastify from 'fastify'
+import type { Pool } from 'pg'
+import t, { type Test } from 'tap'
+import { skipWithout } from '../helpers/browser.ts'
+import { connect } from '../helpers/client.ts'
+import { readNumbers, type Joined } from '../helpers/kept-rooms.ts'
+import { createDatabase, createPool, startPostgres } from '../helpers/postgres.ts'
+import { loadCurrent, loadRelease, type Release } from './release.ts'
+
+// Nodes of 0.5.0, which has revision 1 of the SQL functions, and of today's source share a schema.
+
+const KEEP = { messages: 2_000, ms: 600_000 }
+/** Exactly what the documentation of 0.5.0 tells operators to grant. */
+const GRANTS_OF_0_5_0 = `
+  GRANT USAGE ON SCHEMA websock TO app_engine;
+  GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA websock TO app_engine;
+  GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA websock TO app_engine`
+
+type Node = Awaited<ReturnType<typeof startNode>>
+
+const OLD = loadRelease(t, '32e6d61e')
+const NEW = loadCurrent()
+
+void t.test('a rolling deploy on PostgreSQL', { skip: skipWithout('postgres') }, async (t) => {
+  const server = await startPostgres(t)
+  await server.query('CREATE ROLE app_engine LOGIN')
+
+  /** A database that 0.5.0 has installed, with pools for its owner and for the engine's role. */
+  async function migrate (t: Test): Promise<{ owner: Pool, restricted: Pool }> {
+    const owner = await createDatabase(t, server)
+    await owner.query(OLD.postgresSchema() + GRANTS_OF_0_5_0)
+    const { database } = owner.options
+    return { owner, restricted: createPool(t, server.port, { database, user: 'app_engine' }) }
+  }
+
+  for (const [direction, from, to] of [['upgrade', OLD, NEW], ['rollback', NEW, OLD]] as const) {
+    await t.test(`${direction}: positions, ids and transactions carry over`, async (t) => {
+      const pool = await createDatabase(t, server)
+      const before = await startNode(t, from, pool)
+      const since = await before.broadcast(0)
+      const after = await startNode(t, to, pool)
+      await checkDelivery(t, pool, [before, after], since)
+      t.strictSame([...before.problems, ...after.problems], [])
+      t.equal(await readRevision(pool), 2)
+    })
+  }
+
+  await t.test('a role that may not upgrade works with the functions of 0.5.0', async (t) => {
+    const { owner, restricted } = await migrate(t)
+    const old = await startNode(t, OLD, restricted)
+    const node = await startNode(t, NEW, restricted)
+    await checkDelivery(t, owner, [old, node], await old.broadcast(0))
+    t.match(node.problems, [/are outdated/])
+    t.equal(await readRevision(owner), 1)
+  })
+
+  await t.test('the grants of 0.5.0 suffice for both after the migration', async (t) => {
+    const { owner, restricted } = await migrate(t)
+    await owner.query(NEW.postgresSchema())
+    const old = await startNode(t, OLD, restricted)
+    const node = await startNode(t, NEW, restricted)
+    await checkDelivery(t, owner, [old, node], await old.broadcast(0))
+    t.strictSame([...old.problems, ...node.problems], [])
+  })
+})
+
+/** Broadcasts through both nodes and in a transaction of several batches. 0 is stored already. */
+async function checkDelivery (
+  t: Test, pool: Pool, [first, second]: [Node, Node], since: string | undefined
+): Promise<void> {
+  t.equal(await second.broadcast(0), since)
+  await first.broadcast(1)
+  await second.broadcast(2)
+  const clients = [await first.follow(since), await second.follow(since)]
+  await pool.query(`
+    SELECT websock.broadcast('room', jsonb_build_object('n', n), $1, $2)
+    FROM generate_series(3, 1200) AS n`, [KEEP.messages, KEEP.ms])
+  const expected = Array.from({ length: 1_200 }, (_, index) => index + 1)
+  for (const client of clients) t.strictSame(await readNumbers(client, 1_200), expected)
+}
+
+async function startNode (t: Test, release: Release, pool: Pool) {
+  const room = release.topic('room', { keep: KEEP })
+  const problems: string[] = []
+  const stream = { write: (line: string) => { problems.push(line) } }
+  const app = Fastify({ logger: { level: 'warn', stream } })
+  t.teardown(() => app.close())
+  await app.register(release.default, { engine: release.postgresEngine(pool, { pollMs: 5 }) })
+  app.get('/', {
+    schema: {
+      querystring: release.typed<{ since: string }>(),
+      websocket: { send: release.typed<object>() }
+    },
+    websocketHandler: {
+      async init ({ query }, ws) {
+        return ws.push(await ws.follow(room, (query as { since: string }).since))
+      }
+    }
+  })
+  const url = (await app.listen({ host: '127.0.0.1', port: 0 })).replace('http', 'ws')
+  await app.websock.engineReady()
+
+  const broadcast = (n: number) => app.websock.broadcast(room, { n }, { id: `${n}` })
+  const follow = async (since = '') => {
+    const client = await connect(t, `${url}/?since=${since}`)
+    t.equal((await client.nextJson<Joined>()).recovered, true)
+    return client
+  }
+  return { broadcast, follow, problems }
+}
+
+async function readRevision (pool: Pool): Promise<number> {
+  return (await pool.query('SELECT revision FROM websock.schema_version()')).rows[0].revision
+}
