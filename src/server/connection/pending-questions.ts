@@ -23,7 +23,7 @@ export class PendingQuestions {
    * Whether correlation ids appear verbatim in text frames, so that a substring search can rule out
    * a response. Otherwise every frame must be decoded.
    */
-  #canSearchText: boolean
+  #canSearchText = true
   /** The pending requests that have their correlation id in the field `ref`. */
   readonly #pendingInRefField = new Set<string>()
   /** Whether any request has had it elsewhere, so that a late response may have, too. */
@@ -37,7 +37,6 @@ export class PendingQuestions {
     this.#connection = connection
     this.#questions = new Questions(connection.io.loop)
     this.#prefix = prefixOf(connection.id)
-    this.#canSearchText = !connection.route.hasBatchingCodec
   }
 
   /** The number of requests without a response. */
@@ -74,27 +73,13 @@ export class PendingQuestions {
     return outcome()
   }
 
-  /**
-   * Inspects a received frame and returns true if it has consumed it. It consumes responses,
-   * including late ones. With a batching codec it consumes every decodable frame, and posts the
-   * messages that are not responses to the mailbox.
-   */
-  take (frame: string | Buffer, bytes: number): boolean {
-    if (this.#canSearchText && typeof frame === 'string' && !frame.includes(this.#prefix)) {
-      return false
-    }
-    const { mailbox, route: { firstCallback, questions, hasBatchingCodec } } = this.#connection
-    const parts = questions.split(frame)
-    const others = parts?.filter(({ message }) => !this.#settle(message))
-    if (!hasBatchingCodec || others === undefined) return others?.length !== parts?.length
-    for (const input of others) {
-      // The last message carries the frame's size, because the frame is in memory until then.
-      mailbox.post({ callback: firstCallback, bytes: input === others.at(-1) ? bytes : 0, input })
-    }
-    return true
+  /** Returns false if a frame certainly holds no response, and so need not be decoded yet. */
+  mayBeAnswer (frame: string | Buffer): boolean {
+    return !this.#canSearchText || typeof frame !== 'string' || frame.includes(this.#prefix)
   }
 
-  #settle (answer: unknown): boolean {
+  /** Consumes a decoded message if it is a response, even a late one. Returns whether it is. */
+  takeAnswer (answer: unknown): boolean {
     const ref = findRef(answer, this.#prefix)
     if (ref === undefined) return false
     const { questions } = this.#connection.route

@@ -8,6 +8,7 @@ import type { Deflate } from '../protocol/deflate.ts'
 import type { OutgoingFrame } from '../../wire/frame.ts'
 import type { Position } from '../../wire/position.ts'
 import type { AnyHandler } from '../handler/handler.ts'
+import type { Decoded } from './decoded.ts'
 import type { Calls } from './dispatch.ts'
 import type { ReplyEncoder } from './requests/protocol.ts'
 import type { AppendOptions } from '../handler/topic-context.ts'
@@ -22,6 +23,7 @@ export interface TopicMember {
   postInfo (info: unknown, topic?: string): boolean
   broadcast (message: PreparedMessage, topic: string): void
   notify (message: SystemMessage): boolean
+  endTopic (topic: string, reason: Error | undefined): void
   sendIfReady (message: PreparedMessage): boolean
   drained (): Promise<boolean>
   closeForMissedMessages (): void
@@ -91,8 +93,6 @@ interface MessagePart {
 export interface QuestionCodec {
   /** Encodes a request that already contains its correlation id. Throws FST_WEBSOCK_UNSENDABLE. */
   readonly encode: (question: unknown, ref: string) => OutgoingFrame
-  /** Decodes a frame into its messages. Returns undefined if it cannot be decoded. */
-  readonly split: (frame: string | Buffer) => readonly MessagePart[] | undefined
   /** Validates and returns a response. Throws FST_WEBSOCK_NO_ANSWER if it violates the schema. */
   readonly check: (answer: unknown, hasRefField: boolean) => unknown
   /** Whether a message violates the schema for responses but matches `receive`. */
@@ -113,6 +113,10 @@ export interface RouteContext {
   readonly firstCallback: 'guard' | 'handleIn'
   /** Whether a frame may contain several messages. If so, each becomes its own mailbox item. */
   readonly hasBatchingCodec: boolean
+  /** Decodes a frame into its messages. Returns undefined if it cannot be decoded. */
+  readonly split: (frame: string | Buffer) => readonly MessagePart[] | undefined
+  /** Decodes and validates a frame, or with a batching codec one of its parts. */
+  readonly decode: (input: unknown) => Decoded
   /** False if the text ping could be a valid message in the route's codec. */
   readonly answersTextPing: boolean
   /** Encodes a message as a frame. Throws when it cannot be sent. */

@@ -1,10 +1,8 @@
-import type { AnyCodec } from '../../wire/codec.ts'
 import type { OutgoingFrame } from '../../wire/frame.ts'
 import type { QuestionCodec } from '../connection/ports.ts'
 import { FST_WEBSOCK_NO_ANSWER, FST_WEBSOCK_UNSENDABLE } from '../errors.ts'
 import { Mismatch, type Check } from './check.ts'
 import type { Encode, EncodeWith } from './encode.ts'
-import { buildSplit } from './split.ts'
 
 /*
  * The library adds `ref` to questions and expects it in answers, but the user's schemas may require
@@ -13,7 +11,6 @@ import { buildSplit } from './split.ts'
  */
 
 interface QuestionOptions {
-  readonly decoder: AnyCodec
   readonly json: boolean
   readonly encode: Encode
   readonly encodeWith: EncodeWith | undefined
@@ -27,10 +24,9 @@ const acceptAll: Check = (message) => message
 
 /** Builds the functions with which `ws.ask` encodes a question and reads its answer. */
 export function buildQuestions (options: QuestionOptions): QuestionCodec {
-  const { decoder, checkAnswer = acceptAll, check = acceptAll } = options
+  const { checkAnswer = acceptAll, check = acceptAll } = options
   return {
     encode: (question, ref) => encodeQuestion(question, ref, options),
-    split: buildSplit(decoder),
     check (answer, hasRef) {
       const result = hasRef ? checkEitherWay(answer as object, checkAnswer) : checkAnswer(answer)
       if (!(result instanceof Mismatch)) return result

@@ -20,7 +20,7 @@ export class Part {
  * answers to `ws.ask`, and for codecs with `decodeAll`.
  *
  * The function returns undefined for an invalid frame. The caller then queues the frame as it is,
- * so that `receive.ts` reports the problem in mailbox order.
+ * so that `decode.ts` reports the problem in mailbox order.
  */
 export function buildSplit (
   codec: AnyCodec

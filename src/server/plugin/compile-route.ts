@@ -6,17 +6,20 @@ import { buildCalls } from '../connection/dispatch.ts'
 import { warnOnce } from '../connection/log.ts'
 import { FST_WEBSOCK_UNHANDLED } from '../errors.ts'
 import { PreparedMessage } from '../transport/prepared-message.ts'
+import { buildMessageCalls } from '../messages/callbacks.ts'
 import { buildCheck, type Check } from '../messages/check.ts'
 import type { MessageCompilers } from '../messages/compilers.ts'
+import { buildDecode } from '../messages/decode.ts'
 import { limitDepth, type DepthLimit } from '../messages/depth.ts'
 import { buildEncode, buildEncodeWith, type EncodeOptions } from '../messages/encode.ts'
 import { findUnhandled } from '../messages/handled.ts'
 import { buildInfoCheck } from '../messages/info.ts'
 import { buildJsonCodec } from '../messages/json-codec.ts'
 import { buildQuestions } from '../messages/questions.ts'
-import { buildReceive } from '../messages/receive.ts'
+import { buildParse } from '../messages/parse.ts'
 import type { RequestKinds } from '../messages/requests/kinds.ts'
 import { buildOutgoing } from '../messages/requests/outgoing.ts'
+import { buildSplit } from '../messages/split.ts'
 import { TypeToken } from '../messages/typed.ts'
 import { logExceptions } from '../messages/validator-log.ts'
 import { isCodec, type AnyCodec, type TextCodec } from '../../wire/codec.ts'
@@ -74,17 +77,16 @@ function buildFor (
     const decoder = limitDepth(codec, json, depthLimitOf(route, (send ?? kinds) !== undefined))
     const encoding = { codec, json, compilers }
     const requests = kinds && check && buildRequests(kinds, check, encoding, name)
-    const messages = buildReceive({
+    const messages = buildMessageCalls({
       handler,
-      codec: decoder,
-      check,
-      parse: requests?.parse,
       unhandled: (ws) => warnOnce(shared, () => ws.log, 'message'),
       refused: (kind, ws) => shared.telemetry.messageRefused(kind, ws)
     })
     return {
       ...shared,
-      ...buildSending({ ...encoding, schema: send }, { ...checks, decoder }, kinds, name),
+      ...buildSending({ ...encoding, schema: send }, checks, kinds, name),
+      split: buildSplit(decoder),
+      decode: buildDecode(decoder, requests?.parse ?? (check && buildParse(check))),
       replies: requests?.replies,
       schemaHash,
       checkInfo,
@@ -150,7 +152,7 @@ function buildChecks (
 
 function buildSending (
   options: EncodeOptions,
-  reading: Checks & { readonly decoder: AnyCodec },
+  checks: Checks,
   kinds: RequestKinds | undefined,
   route: string
 ): Pick<RouteContext, 'encode' | 'encodeForTopic' | 'questions' | 'prepare' | 'prepareWith'> {
@@ -163,7 +165,7 @@ function buildSending (
   return {
     encode,
     encodeForTopic,
-    questions: buildQuestions({ ...reading, json, encode, encodeWith }),
+    questions: buildQuestions({ ...checks, json, encode, encodeWith }),
     prepare: (message, topic) => new PreparedMessage(encodeBroadcast(message, topic)),
     prepareWith: encodeWith && ((message, field) => {
       const finish = encodeWith(message, field)

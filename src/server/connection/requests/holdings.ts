@@ -1,61 +1,117 @@
-import { getOrAdd } from '../../maps.ts'
-import type { Scope } from './scope.ts'
+import type { Held, Scope } from './scope.ts'
 
-const NO_HOLDERS: ReadonlyMap<Scope, never> = new Map<Scope, never>()
+/** The fact that one scope holds one key. The holdings of a key form a list, newest first. */
+export class Holding<Value> implements Held {
+  older: Holding<Value> | undefined
+  newer: Holding<Value> | undefined
+
+  constructor (
+    readonly table: Holdings<Value>,
+    readonly key: string,
+    public scope: Scope,
+    readonly value: Value
+  ) {}
+
+  release (): void { this.table.release(this) }
+  passTo (scope: Scope): void { this.table.pass(this, scope) }
+}
 
 /**
- * Records which scopes hold which resources of one kind, such as subscriptions by topic. It is
- * indexed in both directions, because a client can have thousands of joins.
+ * Records which scopes hold which resources of one kind, such as subscriptions by topic. A subclass
+ * acquires the resources, and ends them in `onReleased`.
+ *
+ * A client can have thousands of joins, even of one key. So adding and removing take constant time,
+ * and need no collection per key.
  */
-export class Holdings<Value> {
-  readonly #byKey = new Map<string, Map<Scope, Value>>()
-  readonly #byScope = new Map<Scope, Set<string>>()
+export abstract class Holdings<Value> {
+  readonly #newest = new Map<string, Holding<Value>>()
 
   /** The number of keys that are held. */
-  get size (): number { return this.#byKey.size }
+  get size (): number { return this.#newest.size }
+  get keys (): Iterable<string> { return this.#newest.keys() }
 
-  get scopes (): Iterable<Scope> { return this.#byScope.keys() }
+  has (key: string): boolean { return this.#newest.has(key) }
 
-  holdersOf (key: string): ReadonlyMap<Scope, Value> {
-    return this.#byKey.get(key) ?? NO_HOLDERS
-  }
-
-  holdsAny (scope: Scope): boolean {
-    return this.#byScope.has(scope)
-  }
-
-  keysOf (scope: Scope): Iterable<string> {
-    return this.#byScope.get(scope) ?? []
-  }
-
-  set (scope: Scope, key: string, value: Value): void {
-    getOrAdd(this.#byKey, key, () => new Map<Scope, Value>()).set(scope, value)
-    getOrAdd(this.#byScope, scope, () => new Set<string>()).add(key)
-  }
-
-  delete (scope: Scope, key: string): void {
-    const holders = this.#byKey.get(key)
-    const keys = this.#byScope.get(scope)
-    holders?.delete(scope)
-    keys?.delete(key)
-    if (holders?.size === 0) this.#byKey.delete(key)
-    if (keys?.size === 0) this.#byScope.delete(scope)
-  }
-
-  /** Removes and returns everything that a scope holds. */
-  takeFrom (scope: Scope): Array<[key: string, value: Value]> {
-    const taken: Array<[string, Value]> = []
-    for (const key of [...this.keysOf(scope)]) {
-      taken.push([key, this.holdersOf(key).get(scope) as Value])
-      this.delete(scope, key)
+  /** Yields the holdings of a key, newest first. The loop may remove the one that it is given. */
+  * of (key: string): Generator<Holding<Value>, void> {
+    for (let holding = this.#newest.get(key); holding !== undefined;) {
+      const { older } = holding
+      yield holding
+      holding = older
     }
-    return taken
   }
 
-  /** Removes a key from every scope, and returns those scopes. */
-  takeKey (key: string): Scope[] {
-    const scopes = [...this.holdersOf(key).keys()]
-    for (const scope of scopes) this.delete(scope, key)
-    return scopes
+  /** Returns the scopes that hold a key, oldest first. */
+  holdersOf (key: string): Scope[] {
+    return Array.from(this.of(key), ({ scope }) => scope).reverse()
+  }
+
+  /** Returns what a scope holds in this table. */
+  heldBy (scope: Scope): Array<Holding<Value>> {
+    return [...scope.holdings].filter((held) => this.#contains(held))
+  }
+
+  /** Searches from both sides at once, because either the key or the scope can have thousands. */
+  find (scope: Scope, key: string): Holding<Value> | undefined {
+    let ofKey = this.#newest.get(key)
+    if (ofKey === undefined) return undefined
+    for (const ofScope of scope.holdings) {
+      if (ofKey === undefined || ofKey.scope === scope) return ofKey
+      if (this.#contains(ofScope) && ofScope.key === key) return ofScope
+      ofKey = ofKey.older
+    }
+    return undefined
+  }
+
+  release (holding: Holding<Value>): void {
+    this.remove(holding)
+    this.onReleased(holding)
+  }
+
+  /** Gives a holding to another scope. If that scope holds the key already, one of the two stays. */
+  pass (holding: Holding<Value>, scope: Scope): void {
+    const existing = this.find(scope, holding.key)
+    if (existing !== undefined) {
+      const isReplaced = this.merge(existing.value, holding.value)
+      this.remove(isReplaced ? existing : holding)
+      if (!isReplaced) return
+    }
+    holding.scope.forget(holding)
+    holding.scope = scope
+    scope.remember(holding)
+  }
+
+  /** Called when a holding has been released. Others of its key may remain. */
+  protected abstract onReleased (holding: Holding<Value>): void
+
+  /** Called by `pass`. Returns true if the passed value replaces the existing one. */
+  protected merge (_existing: Value, _passed: Value): boolean { return false }
+
+  protected add (scope: Scope, key: string, value: Value): void {
+    const older = this.#newest.get(key)
+    // The holdings of a key share one string.
+    const holding = new Holding(this, older?.key ?? key, scope, value)
+    holding.older = older
+    if (older !== undefined) older.newer = holding
+    this.#newest.set(key, holding)
+    scope.remember(holding)
+  }
+
+  /** Removes a holding without calling `onReleased`. */
+  protected remove (holding: Holding<Value>): void {
+    const { key, older, newer } = holding
+    if (older !== undefined) older.newer = newer
+    if (newer !== undefined) newer.older = older
+    else if (older !== undefined) this.#newest.set(key, older)
+    else this.#newest.delete(key)
+    holding.scope.forget(holding)
+  }
+
+  protected removeKey (key: string): void {
+    for (const holding of this.of(key)) this.remove(holding)
+  }
+
+  #contains (held: Held): held is Holding<Value> {
+    return held instanceof Holding && held.table === this
   }
 }

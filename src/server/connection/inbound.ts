@@ -1,0 +1,75 @@
+import type { AnyContext } from '../handler/context.ts'
+import type { ConnectionItem } from './dispatch.ts'
+import type { PendingQuestions } from './pending-questions.ts'
+import type { RunningRequest } from './requests/protocol.ts'
+import { Request, type RequestOwner } from './requests/request.ts'
+
+/*
+ * The two steps of a data message: `queueFrame` when it arrives, and `handleMessage` in its turn.
+ */
+
+export interface InboundOwner extends RequestOwner {
+  readonly state: unknown
+  readonly context: AnyContext
+  /** Undefined before the first `ws.ask`. */
+  readonly askedQuestions: PendingQuestions | undefined
+}
+
+/**
+ * Queues a received frame in the mailbox. It is decoded only in its turn, unless it may hold
+ * several messages, or one that cannot wait: a response to `ws.ask`.
+ */
+export function queueFrame (connection: InboundOwner, frame: string | Buffer, bytes: number): void {
+  const { askedQuestions: questions, mailbox, route } = connection
+  const mustSplit = route.hasBatchingCodec || questions?.mayBeAnswer(frame) === true
+  // A frame that cannot be split is queued as it is, so that its problem is reported in its turn.
+  const parts = mustSplit ? route.split(frame) : undefined
+  if (parts === undefined) {
+    return mailbox.post({ callback: route.firstCallback, bytes, input: frame })
+  }
+  const others = parts.filter(({ message }) => questions?.takeAnswer(message) !== true)
+  if (!route.hasBatchingCodec) {
+    const isAnswer = others.length < parts.length
+    if (!isAnswer) mailbox.post({ callback: route.firstCallback, bytes, input: frame })
+    return
+  }
+  for (const part of others) {
+    // The last message carries the frame's size, because the frame is in memory until then.
+    const size = part === others.at(-1) ? bytes : 0
+    mailbox.post({ callback: route.firstCallback, bytes: size, input: part })
+  }
+}
+
+/**
+ * Decodes the message in a mailbox item and acts on it. Returns the result of the callback that it
+ * calls. If that is a `guard` which accepts the message, the item is then delivered to `handleIn`.
+ */
+export function handleMessage (connection: InboundOwner, item: ConnectionItem): unknown {
+  const { context, route } = connection
+  // Failures before the guard runs are attributed to `handleIn`, as on routes without a guard.
+  item.callback = 'handleIn'
+  const decoded = route.decode(item.input)
+  switch (decoded.type) {
+    case 'leave':
+      // An unknown ref is ignored: the join may have failed meanwhile.
+      return connection.scopes.refs.find(decoded.ref)?.cancel()
+    case 'invalid':
+      if (decoded.header !== undefined) begin(item, new Request(connection, decoded.header))
+      item.input = decoded.problem
+      return route.calls.handleInvalid(item, connection.state, context)
+    case 'request':
+      begin(item, new Request(connection, decoded.header))
+      break
+    case 'message':
+      break
+  }
+  item.input = decoded.message
+  item.callback = route.firstCallback
+  return route.calls[item.callback](item, connection.state, context)
+}
+
+function begin (item: ConnectionItem, request: RunningRequest): void {
+  // Set first, so that an error of `begin` becomes the request's reply.
+  item.request = request
+  request.begin()
+}

@@ -1,0 +1,73 @@
+import type { ConnectionCore } from '../core.ts'
+import { Holdings, type Holding } from './holdings.ts'
+import type { Scope } from './scope.ts'
+
+export interface PresenceEntriesOwner extends ConnectionCore {
+  report (error: unknown, callback: string): void
+}
+
+/** One call of `track`, with what is needed to repeat it. */
+interface Tracked {
+  readonly topic: string
+  readonly key: string
+  /** The meta as JSON, so that the handler's later mutations do not change it. */
+  readonly metaJson: string | undefined
+  /** Increases with each call on the connection. */
+  readonly version: number
+}
+
+/** A connection's presence entries. Of several holders, the newest one's meta is visible. */
+export class PresenceEntries extends Holdings<Tracked> {
+  readonly #connection: PresenceEntriesOwner
+  #version = 0
+
+  constructor (connection: PresenceEntriesOwner) {
+    super()
+    this.#connection = connection
+  }
+
+  /** Adds an entry for a scope, or replaces its meta. Throws FST_WEBSOCK_UNTRACKABLE. */
+  track (scope: Scope, topic: string, key: string, meta: unknown): void {
+    if (scope.hasEnded) return
+    this.#show(topic, key, meta)
+    const id = idOf(topic, key)
+    const earlier = this.find(scope, id)
+    if (earlier !== undefined) this.remove(earlier)
+    this.add(scope, id, { topic, key, metaJson: JSON.stringify(meta), version: ++this.#version })
+  }
+
+  /** Removes an entry, whoever holds it. */
+  untrack (topic: string, key: string): void {
+    this.#connection.route.topics.untrack(topic, key, this.#connection.id)
+    this.removeKey(idOf(topic, key))
+  }
+
+  protected override merge (existing: Tracked, passed: Tracked): boolean {
+    return passed.version > existing.version
+  }
+
+  /** Removes the entry, or restores the meta of the scope that tracked it before. */
+  protected override onReleased ({ key: id, value: released }: Holding<Tracked>): void {
+    const { topic, key } = released
+    const [newest] = this.of(id)
+    if (newest === undefined) return this.untrack(topic, key)
+    const { metaJson, version } = newest.value
+    if (version > released.version || metaJson === released.metaJson) return
+    try {
+      this.#show(topic, key, metaJson === undefined ? undefined : JSON.parse(metaJson))
+    } catch (error) {
+      // The earlier meta is larger, and other entries have since used up `maxPresenceBytes`.
+      this.untrack(topic, key)
+      this.#connection.report(error, 'ws.track')
+    }
+  }
+
+  #show (topic: string, key: string, meta: unknown): void {
+    const { ending, id, limits, route } = this.#connection
+    if (!ending) route.topics.track(topic, key, meta, id, limits.maxPresenceBytes)
+  }
+}
+
+function idOf (topic: string, key: string): string {
+  return JSON.stringify([topic, key])
+}

@@ -1,0 +1,76 @@
+import type { ConnectionCore } from '../core.ts'
+import type { DeferredSends } from '../deferred-sends.ts'
+import type { TopicMember } from '../ports.ts'
+import { Holdings, type Holding } from './holdings.ts'
+import type { Scope } from './scope.ts'
+
+export interface SubscriptionsOwner extends ConnectionCore {
+  readonly deferredSends: DeferredSends
+}
+
+/** The one count for `maxSubscriptions`, which all `Subscriptions` of a connection share. */
+export interface SubscriptionCount {
+  subscriptionCount: number
+}
+
+/**
+ * The topics of one subscriber, and the scopes that hold each. Pub/sub encodes a broadcast once per
+ * schema, so a connection has one subscriber for its route, and one for each procedure it joins.
+ */
+export class Subscriptions extends Holdings<undefined> {
+  protected readonly connection: SubscriptionsOwner
+  readonly #subscriber: TopicMember
+  readonly #total: SubscriptionCount
+
+  constructor (connection: SubscriptionsOwner, subscriber: TopicMember, total: SubscriptionCount) {
+    super()
+    this.connection = connection
+    this.#subscriber = subscriber
+    this.#total = total
+  }
+
+  /** Subscribes for a scope. Returns false if that would exceed `maxSubscriptions`. */
+  hold (scope: Scope, topic: string): boolean {
+    if (scope.hasEnded || this.find(scope, topic) !== undefined) return true
+    if (!this.has(topic)) {
+      const { limits, route } = this.connection
+      if (this.#total.subscriptionCount >= limits.maxSubscriptions) return false
+      route.topics.subscribe(topic, this.#subscriber, Infinity)
+      this.#total.subscriptionCount++
+    }
+    this.add(scope, topic, undefined)
+    return true
+  }
+
+  topicsOf (scope: Scope): string[] {
+    return this.heldBy(scope).map(({ key }) => key)
+  }
+
+  /** Unsubscribes, whoever holds the topic. */
+  drop (topic: string): void {
+    if (this.has(topic)) this.#total.subscriptionCount--
+    this.removeKey(topic)
+    this.connection.route.topics.unsubscribe(topic, this.#subscriber)
+  }
+
+  protected override onReleased ({ key: topic }: Holding<undefined>): void {
+    if (this.has(topic)) return
+    this.#total.subscriptionCount--
+    this.connection.route.topics.unsubscribe(topic, this.#subscriber)
+  }
+}
+
+/** The subscriptions of `ws.subscribe`, whose subscriber is the connection itself. */
+export class RouteSubscriptions extends Subscriptions {
+  /** Discards the broadcasts, infos and presence diff of a topic that are still queued. */
+  discardQueued (topic: string): void {
+    const { callbackRuns, mailbox } = this.connection
+    if (callbackRuns) this.connection.deferredSends.discard(topic)
+    for (const item of mailbox.remove((item) => item.topic === topic)) item.onDeliver?.()
+  }
+
+  protected override onReleased (holding: Holding<undefined>): void {
+    super.onReleased(holding)
+    if (!this.has(holding.key)) this.discardQueued(holding.key)
+  }
+}

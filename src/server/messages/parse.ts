@@ -1,0 +1,27 @@
+import type { DecodedValid } from '../connection/decoded.ts'
+import type { RequestHeader } from '../connection/requests/protocol.ts'
+import { Mismatch, type Check } from './check.ts'
+
+/** A message that has failed validation. With a header, its client awaits a reply. */
+export interface Mismatched {
+  readonly type: 'mismatch'
+  readonly mismatch: Mismatch
+  readonly header: RequestHeader | undefined
+}
+
+export type Parsed = DecodedValid | Mismatched
+
+/** Validates what a codec has decoded, and tells which kind of message it is. */
+export type Parse = (decoded: unknown) => Parsed
+
+/** Builds the parser of a route without requests. `check` is that of `receive`. */
+export function buildParse (check: Check): Parse {
+  return (decoded) => {
+    const message = check(decoded)
+    return message instanceof Mismatch ? mismatched(message) : { type: 'message', message }
+  }
+}
+
+export function mismatched (mismatch: Mismatch, header?: RequestHeader): Mismatched {
+  return { type: 'mismatch', mismatch, header }
+}
