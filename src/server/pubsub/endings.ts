@@ -4,22 +4,22 @@ import type { KeptTopic } from '../handler/topic.ts'
 import { checkOptions, integer, isRecord, text, withoutUndefined } from '../options/check.ts'
 import type { ThrottledLogger } from '../throttled-logger.ts'
 import { withTimeout } from '../with-timeout.ts'
-import { endTopicOf } from './broker/envelope.ts'
+import { channelOf, endTopicOf } from './broker/envelope.ts'
+import type { Sender } from './broker/sender.ts'
 
 export interface EndingsOwner {
   readonly log: ThrottledLogger
+  readonly sender: Sender
   readonly hasEngine: boolean
   readonly knowsNodes: boolean
   readonly subscriptions: { end (topic: string, reason: Error | undefined): void }
   readonly kept: { flush (topic: KeptTopic): Promise<boolean> | undefined }
   readonly presenceTracker: { hasNodeWithoutEnd (): boolean }
   engineReady (timeoutMs: number, isReady: () => boolean): Promise<boolean>
-  /** Resolves with true if the broker accepts it. Throws if the body cannot be encoded. */
-  sendEnd (topic: string, body: EndBody): Promise<boolean>
 }
 
 /** The body of an `end` envelope. With a reason it is a revocation, and without one a clean end. */
-export interface EndBody {
+interface EndBody {
   readonly reason?: RevokeReason
 }
 
@@ -105,10 +105,11 @@ export class Endings {
 
   /** Acts on this node synchronously. Throws, and does nothing, if the body cannot be encoded. */
   #end (topic: string, body: EndBody): Promise<Outcome> {
-    const pubsub = this.#pubsub
+    const { sender, subscriptions } = this.#pubsub
+    const encoded = sender.encode('end', body)
     // Sent first, because local subscribers run abort listeners, which may publish on the topic.
-    const accepted = pubsub.hasEngine ? pubsub.sendEnd(topic, body) : undefined
-    pubsub.subscriptions.end(topic, body.reason && toError(body.reason))
+    const accepted = encoded && sender.sendConfirmed(channelOf(topic), encoded)
+    subscriptions.end(topic, body.reason && toError(body.reason))
     if (accepted === undefined) return Promise.resolve('confirmed')
     return withTimeout(TIMEOUT_MS, accepted)
       .then((isAccepted) => isAccepted ? 'confirmed' : 'unconfirmed', () => 'unconfirmed')

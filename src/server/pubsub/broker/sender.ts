@@ -1,0 +1,61 @@
+import { FST_WEBSOCK_UNSENDABLE } from '../../errors.ts'
+import type { ThrottledLogger } from '../../throttled-logger.ts'
+import type { Bridge } from './bridge.ts'
+import { encodeEnvelope, type Encoded, type Kind } from './envelope.ts'
+
+interface SenderOptions {
+  /** The name of this node. */
+  readonly node: string
+  /** Undefined without an engine. */
+  readonly bridge: Bridge | undefined
+  readonly log: ThrottledLogger
+  /** Returns true if all other nodes decode tagged JSON. */
+  readonly canReadTags: () => boolean
+}
+
+/**
+ * Sends envelopes to other nodes. Encoding is a step of its own, so that a caller can fail before
+ * it has delivered anything on this node.
+ */
+export class Sender {
+  readonly #options: SenderOptions
+
+  constructor (options: SenderOptions) {
+    this.#options = options
+  }
+
+  /**
+   * Encodes an envelope, or returns undefined without an engine. The result is a copy, so the
+   * caller may reuse any buffer in `body` afterwards. Throws FST_WEBSOCK_UNSENDABLE.
+   */
+  encode (kind: Kind, body: unknown, address = ''): Encoded | undefined {
+    const { node, bridge, log, canReadTags } = this.#options
+    if (bridge === undefined) return undefined
+    const encoded = encodeEnvelope({ kind, node, address, body }, log, canReadTags)
+    const { length } = encoded.payload
+    const max = bridge.maxPayloadBytes
+    if (length <= max) return encoded
+    throw new FST_WEBSOCK_UNSENDABLE(
+      `it has ${length} bytes, and the engine carries at most ${max}. Split it, or send an id ` +
+      'that receivers look up'
+    )
+  }
+
+  /** Returns false if the publication is certainly lost. */
+  send (channel: string, encoded: Encoded | undefined, isPresence = false): boolean {
+    const { bridge } = this.#options
+    if (bridge === undefined || encoded === undefined) return false
+    const { payload, legacyCopy } = encoded
+    if (legacyCopy !== undefined && legacyCopy.length <= bridge.maxPayloadBytes) {
+      // Sent like presence, which is not counted, so that a lost publication counts only once.
+      bridge.send(channel, legacyCopy, true)
+    }
+    return bridge.send(channel, payload, isPresence)
+  }
+
+  /** Like `send`, but resolves with true when the broker has accepted the publication. */
+  async sendConfirmed (channel: string, encoded: Encoded | undefined): Promise<boolean> {
+    const { bridge } = this.#options
+    return bridge !== undefined && this.send(channel, encoded) && bridge.receipts.confirmLast()
+  }
+}
