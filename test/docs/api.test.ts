@@ -91,15 +91,24 @@ function entriesOf (page: string): string[] {
   return [...page.matchAll(/^(?:#+|\|) `([\w.]+)/gm)].map(([, name = '']) => name)
 }
 
-/** Returns the public members of interfaces or classes in a file below src/. */
+/** Returns the public members of interfaces, classes or object types in a file below src/. */
 function membersOf (file: string, ...types: string[]): string[] {
   const source = ts.createSourceFile(file, readPage(`src/${file}`), ts.ScriptTarget.ES2022)
-  const declarations = source.statements
-    .filter((node) => ts.isInterfaceDeclaration(node) || ts.isClassDeclaration(node))
+  const declarations = source.statements.filter((node) =>
+    ts.isInterfaceDeclaration(node) || ts.isClassDeclaration(node) ||
+    ts.isTypeAliasDeclaration(node))
   return types.flatMap((type) => {
     const declaration = declarations.find(({ name }) => name?.text === type)
     if (declaration === undefined) throw new Error(`src/${file} does not declare ${type}`)
-    return [...declaration.members]
+    const members = ts.isTypeAliasDeclaration(declaration)
+      ? membersOfLiterals(declaration.type)
+      : [...declaration.members]
+    return members
       .flatMap(({ name }) => name !== undefined && ts.isIdentifier(name) ? [name.text] : [])
   })
+}
+
+function membersOfLiterals (type: ts.TypeNode): ts.TypeElement[] {
+  if (ts.isIntersectionTypeNode(type)) return type.types.flatMap(membersOfLiterals)
+  return ts.isTypeLiteralNode(type) ? [...type.members] : []
 }

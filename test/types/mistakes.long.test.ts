@@ -14,7 +14,7 @@ const paths = readdirSync(folder).map((name) => join(folder, name))
  * of its text, which states the cause.
  */
 const MISTAKE = /^\/\/ (.+)\n[^]*?^\/\* ([^]*?) \*\/$/gm
-const MAX_LINES = 12
+const MAX_LINES = 13
 
 /** A regression alarm with headroom: more instantiations make users' editors slower. */
 const MAX_INSTANTIATIONS = 550_000

@@ -21,7 +21,7 @@ app.get('/', {
   schema: chat,
   websocketHandler: { on: { event: { leave: (_message, _state, ws) => ws.stop() } } }
 })
-/* 3:29 Property 'say' is missing in type '{ leave: (_message: NoInfer<{ event: "leave"; }>, _state: any, ws: NoInfer<Context<{ event: "said"; text: string; }, unknown, any, unknown>>) => Stop<any>; }' but required in type '{ readonly say: EventCallback<{ event: "say"; text: string; }, any, Context<{ event: "said"; text: string; }, unknown, any, unknown>, {}, {}, "say">; readonly leave: EventCallback<{ event: "leave"; }, ... 4 more ..., "leave">; }'. */
+/* 3:29 Property 'say' is missing in type '{ leave: (_message: NoInfer<{ event: "leave"; }>, _state: any, ws: NoInfer<Context<{ event: "said"; text: string; }, unknown, any, unknown>>) => Stop<any>; }' but required in type '{ readonly say: EventCallback<{ event: "say"; text: string; }, any, Context<{ event: "said"; text: string; }, unknown, any, unknown>, "message", never>; readonly leave: EventCallback<{ event: "leave"; }, any, Context<...>, "message", never>; }'. */
 
 // message as result
 app.get('/', { schema: chat, websocketHandler: { handleIn: () => ({ event: 'said', text: 'x' }) } })
@@ -29,7 +29,7 @@ app.get('/', { schema: chat, websocketHandler: { handleIn: () => ({ event: 'said
 
 // misspelt callback
 app.get('/', { schema: chat, websocketHandler: { handleMessage: () => {} } })
-/* 1:50 Object literal may only specify known properties, and 'handleMessage' does not exist in type 'WebsocketRouteHandler<TypeBoxTypeProvider, NoInfer<{ websocket: { receive: TUnion<[TObject<{ event: TLiteral<"say">; text: TString; }>, TObject<{ event: TLiteral<"leave">; }>]>; send: TObject<...>; }; }>, RouteGenericInterface, any>'. */
+/* 1:50 Object literal may only specify known properties, and 'handleMessage' does not exist in type 'WebsocketRouteHandler<TypeBoxTypeProvider, NoInfer<{ websocket: { receive: TUnion<[TObject<{ event: TLiteral<"say">; text: TString; }>, TObject<{ event: TLiteral<"leave">; }>]>; send: TObject<...>; }; }>, RouteGenericInterface, any, unknown>'. */
 
 // misspelt schema
 app.get('/', {

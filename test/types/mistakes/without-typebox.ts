@@ -27,7 +27,7 @@ app.get('/', { schema, websocketHandler: { async init (_args, ws) { await ws.fol
 
 // function as handler
 app.get('/', { websocketHandler (socket, request) { socket.on('message', () => {}) } })
-/* 1:16 Type '(socket: any, request: any) => void' is not assignable to type 'WebsocketRouteHandler<FastifyTypeProviderDefault, NoInfer<FastifySchema>, RouteGenericInterface, any> | undefined'.
+/* 1:16 Type '(socket: any, request: any) => void' is not assignable to type 'WebsocketRouteHandler<FastifyTypeProviderDefault, NoInfer<FastifySchema>, RouteGenericInterface, any, unknown> | undefined'.
 1:34 Parameter 'socket' implicitly has an 'any' type.
 1:42 Parameter 'request' implicitly has an 'any' type. */
 
