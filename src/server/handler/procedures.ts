@@ -7,7 +7,9 @@ export interface Procedures<in out State> {
 
 /** A procedure as a route sees it. One that does not use the state fits every route. */
 interface Mountable<in out State> {
+  /** Exists only in the types. */
   readonly '~signature': unknown
+  /** Exists only in the types. */
   readonly '~state': undefined | ((state: State) => State)
 }
 
@@ -40,7 +42,7 @@ type ContainsProcedure<P, Depth extends unknown[]> = unknown extends P ? false
 export type ProceduresOption<P, State> =
   MaybeProcedures<State> & IfProcedures<P, WithProcedures<P> & Checks<P, State>, unknown>
 
-interface WithProcedures<P> {
+type WithProcedures<P> = {
   /** The queries, mutations, streams and joins of this route. Plain objects group them. */
   readonly procedures: P
 }
@@ -65,4 +67,7 @@ interface StatelessProcedures {
 }
 
 /** A compile error shows this name if a procedure declares a `State`, and `init` is missing. */
-interface TheseProceduresNeedAnInit { readonly init: object }
+interface TheseProceduresNeedAnInit {
+  /** Returns the state that the procedures declare. */
+  readonly init: object
+}
