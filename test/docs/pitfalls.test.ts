@@ -96,9 +96,10 @@ void t.test('a client reads more history than last by editing its position', asy
   t.strictSame((await peer.rest()).map(({ n }) => n), [2, 3, 4])
 })
 
-void t.test("a revocation by info waits behind the client's own requests", async (t) => {
+/** Joins a board with the ref `a`, and then blocks the mailbox with the request `b`. */
+async function joinAndBlock (t: Teardown) {
   const [started, finished] = [gate(), gate()]
-  const revoke: Callback = (_info, _state, ws) => { ws.unsubscribe('board') }
+  const handleInfo: Callback = (_info, _state, ws) => { ws.unsubscribe('board') }
   const { peer, websock } = await start(t, {
     joins: {
       open (_message, _state, ws) {
@@ -113,16 +114,29 @@ void t.test("a revocation by info waits behind the client's own requests", async
         return ws.reply()
       }
     },
-    handler: { handleInfo: revoke }
+    handler: { handleInfo }
   })
   await peer.ask({ event: 'open', ref: 'a' })
   peer.send({ event: 'slow', ref: 'b' })
   await started.opened
+  return { peer, websock, unblock: finished.open }
+}
+
+void t.test("a revocation by info waits behind the client's own requests", async (t) => {
+  const { peer, websock, unblock } = await joinAndBlock(t)
   websock.publish('board', 'revoked')
   websock.broadcast('board', { n: 1 })
   t.match(await peer.next(), { n: 1 })
-  finished.open()
+  unblock()
   t.match(await peer.take(2), [{ $reply: 'b' }, { $ended: 'a' }])
+})
+
+void t.test("revoke does not wait behind the client's own requests", async (t) => {
+  const { peer, websock, unblock } = await joinAndBlock(t)
+  await websock.revoke('board')
+  websock.broadcast('board', { n: 1 })
+  unblock()
+  t.match(await peer.take(2), [{ $ended: 'a' }, { $reply: 'b' }])
 })
 
 void t.test('replyLater retains maxTasks results for a client that does not read', async (t) => {
