@@ -1,0 +1,33 @@
+// The client's `api` on a fake socket, with one procedure of each kind.
+import {
+  createApi, type JoinReference, type MutationReference, type QueryReference, type StreamReference
+} from '../../src/client/index.ts'
+import type { Teardown } from '../helpers/server.ts'
+import { simulate, type Fields, type Options, type Simulation } from './simulation.ts'
+
+export interface CardsApi {
+  readonly cards: {
+    readonly list: QueryReference<unknown, unknown>
+    readonly move: MutationReference<unknown, unknown, { FULL: unknown, LATE: unknown }>
+    readonly words: StreamReference<unknown, unknown>
+    readonly watch: JoinReference<unknown, unknown, unknown>
+  }
+  readonly card: { readonly move: MutationReference<unknown, unknown, { FULL: unknown }> }
+}
+
+export async function simulateApi (
+  t: Teardown, options?: Options
+): Promise<{ sim: Simulation, api: CardsApi }> {
+  const sim = await simulate(t, options)
+  return { sim, api: createApi(sim.client as never) as CardsApi }
+}
+
+/** The newest call that the client has sent on its current connection. */
+export function lastCall ({ socket }: Simulation): Fields & { ref: string } {
+  return socket.sent.findLast((frame) => '$call' in frame) as Fields & { ref: string }
+}
+
+/** The values of one field, such as `$leave`, in the frames of the current connection. */
+export function sentValues ({ socket }: Simulation, field: string): unknown[] {
+  return socket.sent.filter((frame) => field in frame).map((frame) => frame[field])
+}
