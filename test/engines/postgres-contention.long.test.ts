@@ -36,9 +36,12 @@ void t.test('contention for the writer lock', { skip: skipWithout('postgres') },
     await writer.query('SELECT FROM websock.engine FOR UPDATE')
     for (const n of [1, 2, 3]) await broadcastInSql(pool, n)
 
-    await until(() => backlogs().filter((backlog) => backlog === 3).length >= 3)
-    await until(async () => await countWaiting(pool) > 0)
-    t.ok(await countWaiting(pool) <= 1, 'only one node waits for the writer lock')
+    let mostWaiting = 0
+    await until(async () => {
+      mostWaiting = Math.max(mostWaiting, await countWaiting(pool))
+      return mostWaiting > 0 && backlogs().filter((backlog) => backlog === 3).length >= 3
+    })
+    t.equal(mostWaiting, 1, 'only one node waits for the writer lock')
 
     await writer.query('ROLLBACK')
     t.strictSame(await readNumbers(client, 3), [1, 2, 3])
@@ -102,7 +105,7 @@ void t.test('contention for the writer lock', { skip: skipWithout('postgres') },
 })
 
 async function countWaiting (pool: Pool): Promise<number> {
-  const { rows } = await pool.query(`SELECT FROM pg_stat_activity
-    WHERE datname = current_database() AND wait_event IN ('transactionid', 'tuple')`)
+  const { rows } = await pool.query(`SELECT FROM pg_locks JOIN pg_stat_activity USING (pid)
+    WHERE datname = current_database() AND NOT granted`)
   return rows.length
 }
