@@ -92,7 +92,8 @@ class Server {
  * and the clients connect to the last.
  */
 async function startServer ({
-  server, options, runtime = 'node', socketIo = false, joins = false, nodes = [{}], relays = false
+  server, options, runtime = 'node', socketIo = false, joins = false, compresses = false,
+  nodes = [{}], relays = false
 }) {
   if (runtime === 'bun' && !existsSync(BUN)) throw new Error('Bun is not installed')
   // The rows of a table share one Redis, and must not spend time on each other's messages.
@@ -125,6 +126,7 @@ async function startServer ({
       triggerPort: ports[0],
       socketIo,
       joins,
+      compresses,
       path: socketIo ? '/socket.io/?EIO=4&transport=websocket' : '/ws'
     })
   } catch (error) {

@@ -73,7 +73,8 @@ const CONNECTIONS = {
     ['RSS per idle connection, kB', 'idle-memory'],
     ['heap per subscription, bytes', 'subscriptions'],
     ['CPU time per message sent by a timer, µs', 'timers'],
-    ['p99 latency while another client floods, µs', 'quiet-beside-flood']
+    ['p99 latency while another client floods, µs', 'quiet-beside-flood'],
+    ['longest stall during compressed replies, ms', 'compression']
   ].map(([workload, table]) => ({ workload, table, rows: CONNECTION_PEERS, show: 'value' }))
 }
 

@@ -61,9 +61,10 @@ class Client {
   }
 }
 
-function upgradeRequest (path) {
+function upgradeRequest (path, compresses) {
   return Buffer.from(
     `GET ${path} HTTP/1.1\r\nHost: 127.0.0.1\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n` +
+      (compresses ? 'Sec-WebSocket-Extensions: permessage-deflate\r\n' : '') +
       `Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: ${KEY}\r\n\r\n`
   )
 }
@@ -73,7 +74,9 @@ function upgradeRequest (path) {
  * target needs one. `credentials` is the payload of socket.io's CONNECT packet. `client.early` has
  * the bytes that have arrived since the 101.
  */
-function openClient ({ port, path, socketIo = false, joins = false, credentials }, number) {
+function openClient (
+  { port, path, socketIo = false, joins = false, compresses = false, credentials }, number
+) {
   return new Promise((resolve, reject) => {
     const client = new Client(port, number)
     let text = ''
@@ -85,6 +88,9 @@ function openClient ({ port, path, socketIo = false, joins = false, credentials 
       const end = text.indexOf('\r\n\r\n')
       if (end < 0) return
       if (!text.startsWith('HTTP/1.1 101 ')) return client.onEnd('the upgrade was rejected')
+      if (compresses && !text.includes('permessage-deflate')) {
+        return client.onEnd('compression was declined')
+      }
       if (socketIo && !isHandshakeSent && text.indexOf('0{', end) > 0) {
         isHandshakeSent = true
         client.write(maskedFrame('text', Buffer.from(`40${JSON.stringify(credentials) ?? ''}`)))
@@ -98,7 +104,7 @@ function openClient ({ port, path, socketIo = false, joins = false, credentials 
       client.early = text.slice(end + 4)
       resolve(client)
     }
-    client.write(upgradeRequest(path))
+    client.write(upgradeRequest(path, compresses))
   })
 }
 

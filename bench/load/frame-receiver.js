@@ -1,6 +1,7 @@
 'use strict'
 
 const TEXT = 0x81
+const COMPRESSED = 0x40
 
 /**
  * Counts text frames whose content varies, such as messages with a position. Calls `onComplete` for
@@ -30,7 +31,9 @@ class FrameReceiver {
       if (this.#left === 0) {
         this.#head.push(buffer[at++])
         const [first, short, high, low] = this.#head
-        if (first !== TEXT) return this.#onError(new Error('expected an unfragmented text frame'))
+        if ((first & ~COMPRESSED) !== TEXT || short === 127) {
+          return this.#onError(new Error('expected an unfragmented text frame below 64 KiB'))
+        }
         if (short === undefined || (short === 126 && low === undefined)) continue
         this.#left = short === 126 ? high * 256 + low : short
         this.#head = []

@@ -9,6 +9,7 @@ const { buildBurst, buildClose, buildJsonTrigger, buildTrigger } = require('./me
 const { measureQuiet } = require('./quiet')
 const { buildRequests } = require('./requests')
 const { measureSetUp } = require('./set-up')
+const { measureStall } = require('./stall')
 const { measureStream } = require('./stream')
 const { measureDeploy, measureDrops, openSubscribers } = require('./subscribers')
 
@@ -52,6 +53,7 @@ serveParent({
     ),
   setUp: ({ target, times }) =>
     measureSetUp(target, { ...buildBurst('text', 1), close: buildClose() }, times),
+  stall: ({ group }) => measureStall(groups.get(group)),
   stream: ({ group, times }) =>
     measureStream(groups.get(group), buildTrigger(false, 1).message, times)
 })

@@ -1,5 +1,6 @@
 'use strict'
 
+const { createHash } = require('node:crypto')
 const { maskedFrame, plainFrame } = require('./frames')
 
 const BINARY_BYTES = 16 * 1024
@@ -62,4 +63,25 @@ function buildClose () {
   return { request: maskedFrame('close', code), response: plainFrame('close', code) }
 }
 
-module.exports = { buildBurst, buildClose, buildJsonTrigger, buildTrigger, sayMessage }
+const SNAPSHOT_REQUEST = 'snapshot'
+
+/** Returns about 200 kB of JSON whose values vary, so that it compresses like real data. */
+function buildSnapshot () {
+  const cards = Array.from({ length: 2070 }, (_, number) => ({
+    id: createHash('md5').update(String(number)).digest('hex'),
+    title: `Card number ${number}`,
+    column: ['todo', 'doing', 'done'][number % 3],
+    votes: number * 7919 % 1000
+  }))
+  return JSON.stringify(cards)
+}
+
+module.exports = {
+  SNAPSHOT_REQUEST,
+  buildBurst,
+  buildClose,
+  buildJsonTrigger,
+  buildSnapshot,
+  buildTrigger,
+  sayMessage
+}

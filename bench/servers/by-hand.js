@@ -1,7 +1,7 @@
 'use strict'
 
 const Ajv = require('ajv')
-const { sayMessage } = require('../load/messages')
+const { SNAPSHOT_REQUEST, buildSnapshot, sayMessage } = require('../load/messages')
 const { MESSAGES_PER_TOPIC, KEPT_TOPICS, subscribeEach } = require('./topics')
 
 const TIMER_INTERVAL_MS = 1000
@@ -46,6 +46,17 @@ const TASKS_BY_HAND = {
         for (let left = readTrigger(trigger.toString()); left > 0; left--) {
           for (const each of sockets) each.send(text)
         }
+      })
+    }
+  },
+
+  snapshot () {
+    const snapshot = buildSnapshot()
+    return (socket) => {
+      socket.on('message', (data) => {
+        const text = data.toString()
+        if (text === SNAPSHOT_REQUEST) socket.send(snapshot)
+        else socket.send(text, { compress: false })
       })
     }
   },

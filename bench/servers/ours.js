@@ -2,7 +2,7 @@
 
 const { createRequire } = require('node:module')
 const { join } = require('node:path')
-const { sayMessage } = require('../load/messages')
+const { SNAPSHOT_REQUEST, buildSnapshot, sayMessage } = require('../load/messages')
 const { TIMER_INTERVAL_MS, readTrigger } = require('./by-hand')
 const { onRequest, querystring } = require('./set-up')
 const { MESSAGES_PER_TOPIC, KEPT_TOPICS, publishNumbered, subscribeEach } = require('./topics')
@@ -114,6 +114,15 @@ const TASKS = {
       websocketHandler: {
         init: (_request, ws) => { ws.postInterval(text, TIMER_INTERVAL_MS) },
         handleInfo: (message, _state, ws) => ws.push(message)
+      }
+    }
+  },
+
+  snapshot () {
+    const snapshot = buildSnapshot()
+    return {
+      websocketHandler: {
+        handleIn: ({ data }, _state, ws) => ws.push(data === SNAPSHOT_REQUEST ? snapshot : data)
       }
     }
   },

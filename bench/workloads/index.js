@@ -17,5 +17,6 @@ module.exports = [
   require('./subscriptions'),
   require('./kept'),
   require('./drops'),
-  require('./quiet-beside-flood')
+  require('./quiet-beside-flood'),
+  require('./compression')
 ]

@@ -161,6 +161,12 @@ const KEPT_MEMORY_ROWS = rowsFor('keep', [
 
 const QUIET_ROWS = rowsFor('echo', [BARE_WS, BARE_WS_AGAIN, FASTIFY_WEBSOCKET, OURS])
 
+const COMPRESSION_ROWS = rowsFor('snapshot', [
+  { ...BARE_WS, options: { perMessageDeflate: true } },
+  { ...BARE_WS_AGAIN, options: { perMessageDeflate: true } },
+  { ...OURS, options: { plugin: { ...NO_PINGS.plugin, compress: true } } }
+]).map((row) => ({ ...row, compresses: true }))
+
 const SET_UP_ROWS = [
   ...rowsFor('setUp', [
     FASTIFY_WEBSOCKET,
@@ -180,6 +186,7 @@ const TIMER_ROWS = rowsFor('timer', [BARE_WS, BARE_WS_AGAIN, OURS])
 module.exports = {
   ACROSS_ROWS,
   BINARY_ROWS,
+  COMPRESSION_ROWS,
   REPLAY_ROWS,
   DEPLOY_ROWS,
   DROPS_ROWS,
