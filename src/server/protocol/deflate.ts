@@ -1,10 +1,10 @@
-import { constants, deflateRawSync, inflateRawSync, type Zlib } from 'node:zlib'
+import { constants, deflateRaw, deflateRawSync, inflateRawSync, type Zlib } from 'node:zlib'
 
 /*
  * permessage-deflate (RFC 7692), without context takeover in either direction: no connection keeps
  * a zlib stream, and a message for many connections is compressed once.
  *
- * zlib runs synchronously on the main thread, so messages are decoded in order.
+ * Received messages are decompressed synchronously, so that they are decoded in order.
  */
 
 /** The result of the negotiation between a client and this server. */
@@ -93,6 +93,17 @@ export function maxDeflatedBytes (bytes: number): number {
 export function deflateMessage (data: string | Uint8Array, windowBits: number): Buffer {
   const options = { finishFlush: constants.Z_SYNC_FLUSH, windowBits }
   return deflateRawSync(data, options).subarray(0, -TAIL.length)
+}
+
+/** Like `deflateMessage`, but off the main thread. Passes undefined if zlib fails. */
+export function deflateInThreadPool (
+  data: string | Uint8Array, windowBits: number, onDone: (payload: Buffer | undefined) => void
+): void {
+  // Each chunk of output needs a turn of the main thread, so they are larger than by default.
+  const options = { finishFlush: constants.Z_SYNC_FLUSH, windowBits, chunkSize: 65_536 }
+  deflateRaw(data, options, (error, result) => {
+    onDone(error === null ? result.subarray(0, -TAIL.length) : undefined)
+  })
 }
 
 /**

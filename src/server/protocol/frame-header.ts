@@ -49,3 +49,20 @@ export function writeHeader (bytes: Buffer, at: number, firstByte: number, lengt
   bytes.writeUIntBE(0, at + 2, 2)
   return bytes.writeUIntBE(length, at + 4, 6)
 }
+
+/** Returns an unmasked frame with a copy of the payload. */
+export function buildFrame (firstByte: number, payload: string | Uint8Array): Buffer {
+  const length = Buffer.byteLength(payload)
+  // Unpooled, because a frame queued for a slow client would keep Node's whole buffer pool alive.
+  const bytes = Buffer.allocUnsafeSlow(headerLength(length) + length)
+  const payloadAt = writeHeader(bytes, 0, firstByte, length)
+  if (typeof payload === 'string') bytes.write(payload, payloadAt)
+  else bytes.set(payload, payloadAt)
+  return bytes
+}
+
+/** Returns a view of the payload of a frame from `buildFrame`. */
+export function payloadOf (frame: Buffer): Buffer {
+  if (frame[1] === 127) return frame.subarray(MAX_HEADER_BYTES)
+  return frame.subarray(frame[1] === 126 ? 4 : 2)
+}

@@ -1,5 +1,5 @@
 import { deflateMessage, type Deflate } from '../protocol/deflate.ts'
-import { FIRST_BYTES, headerLength, RSV1, writeHeader } from '../protocol/frame-header.ts'
+import { buildFrame, FIRST_BYTES, payloadOf, RSV1 } from '../protocol/frame-header.ts'
 import type { OutgoingFrame } from '../../wire/frame.ts'
 import { PreparedBatch } from './prepared-batch.ts'
 
@@ -15,12 +15,9 @@ export class PreparedMessage {
   #deflated: Map<number, PreparedBatch> | undefined
 
   constructor ({ opcode, data }: OutgoingFrame) {
-    const length = Buffer.byteLength(data)
-    const [bytes, payloadAt] = allocateFrame(FIRST_BYTES[opcode], length)
-    if (typeof data === 'string') bytes.write(data, payloadAt)
-    else bytes.set(data, payloadAt)
+    const bytes = buildFrame(FIRST_BYTES[opcode], data)
     this.#opcode = opcode
-    this.#payload = bytes.subarray(payloadAt)
+    this.#payload = payloadOf(bytes)
     this.#plain = new PreparedBatch(bytes)
   }
 
@@ -38,16 +35,6 @@ export class PreparedMessage {
 
   #deflate (windowBits: number): PreparedBatch {
     const data = deflateMessage(this.#payload, windowBits)
-    const [bytes, payloadAt] = allocateFrame(FIRST_BYTES[this.#opcode] | RSV1, data.length)
-    bytes.set(data, payloadAt)
-    return new PreparedBatch(bytes)
+    return new PreparedBatch(buildFrame(FIRST_BYTES[this.#opcode] | RSV1, data))
   }
-}
-
-/** Allocates a frame and writes its header. Returns the frame and the offset of its payload. */
-function allocateFrame (firstByte: number, length: number): [bytes: Buffer, payloadAt: number] {
-  // Unpooled, because a frame queued for a slow client would keep Node's whole buffer pool alive.
-  const bytes = Buffer.allocUnsafeSlow(headerLength(length) + length)
-  const payloadAt = writeHeader(bytes, 0, firstByte, length)
-  return [bytes, payloadAt]
 }

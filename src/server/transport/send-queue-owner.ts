@@ -1,4 +1,5 @@
 import type { EventLoop } from '../event-loop.ts'
+import type { DeflatePool } from './deflate-pool.ts'
 import type { WriteBatcher } from './write-batcher.ts'
 
 /**
@@ -47,4 +48,5 @@ export interface SendQueueOwner {
 export interface AppIo {
   readonly loop: EventLoop
   readonly batcher: WriteBatcher
+  readonly deflatePool: DeflatePool
 }

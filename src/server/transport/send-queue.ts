@@ -6,6 +6,7 @@ import { deflateMessage, type Deflate } from '../protocol/deflate.ts'
 import { FIRST_BYTES, RSV1 } from '../protocol/frame-header.ts'
 import type { OutgoingFrame } from '../../wire/frame.ts'
 import { buildAnnouncement } from './announcement.ts'
+import { CompressionQueue } from './compression-queue.ts'
 import { PreparedBatch } from './prepared-batch.ts'
 import { PreparedMessage } from './prepared-message.ts'
 import { countFlushed, countTaken, ProgressTimeout, SLOW_PEER_MS } from './progress.ts'
@@ -36,6 +37,9 @@ type WriteCallback = (error?: Error | null) => void
  * remainder joins the backlog if there was room for its first message. And while a result is in the
  * backlog, up to `maxBufferedBytes` of other messages may queue behind it.
  *
+ * Messages that are being compressed in the thread pool count as buffered, with their original
+ * size. They never make the policy reject a message: they are first compressed on the main thread.
+ *
  * No method retains a caller's buffer after it returns.
  */
 export class SendQueue implements BatchWriter, TickTask {
@@ -58,6 +62,8 @@ export class SendQueue implements BatchWriter, TickTask {
   #isReportedSlow = false
   /** While a backlog exists, even an empty one, new messages must queue behind it. */
   #backlog: PendingFrames | undefined
+  /** Exists while a message is being compressed in the thread pool. Writes must queue in it. */
+  #compression: CompressionQueue | undefined
   /** Under `slowPeer: 'close'`, closes the connection if the peer stops reading a large result. */
   #stallTimeout: ProgressTimeout | undefined
   /** The number of incomplete writes that were queued behind other writes. */
@@ -80,7 +86,8 @@ export class SendQueue implements BatchWriter, TickTask {
   /** The bytes that were accepted but not yet passed to the operating system. */
   get bufferedBytes (): number {
     return this.socket.writableLength + this.#owner.io.batcher.lengthOf(this) +
-      (this.#broadcasts?.length ?? 0) + (this.#backlog?.bytes ?? 0)
+      (this.#broadcasts?.length ?? 0) + (this.#backlog?.bytes ?? 0) +
+      (this.#compression?.bytes ?? 0)
   }
 
   /** The bytes that have left the socket so far. */
@@ -109,14 +116,14 @@ export class SendQueue implements BatchWriter, TickTask {
   sendResult (frames: OutgoingFrame | readonly OutgoingFrame[]): void {
     const { slowPeer, maxBufferedBytes } = this.#owner.limits
     const mayDrop =
-      slowPeer === 'drop' && (!this.#hasRoom() || sizeOf(frames) <= maxBufferedBytes)
+      slowPeer === 'drop' && (!this.#makeRoom() || sizeOf(frames) <= maxBufferedBytes)
     if (!Array.isArray(frames)) return this.#sendResultFrame(frames as OutgoingFrame, mayDrop)
     for (const frame of frames as readonly OutgoingFrame[]) this.#sendResultFrame(frame, mayDrop)
   }
 
   #sendResultFrame (frame: OutgoingFrame, mayDrop: boolean): void {
     if (!this.#open) return
-    if (mayDrop && !this.#hasRoom()) return this.drop(1)
+    if (mayDrop && !this.#makeRoom()) return this.drop(1)
     if (this.#backlog !== undefined) return this.#enqueue(withOwnBytes(frame))
     this.#addMessage(frame)
     if (mayDrop || this.#owner.limits.slowPeer === 'wait') return
@@ -125,10 +132,16 @@ export class SendQueue implements BatchWriter, TickTask {
 
   /** Makes the remaining messages of the current result queue up until the peer has caught up. */
   #startResultBacklog (): void {
-    const { limits: { slowPeer }, io: { loop } } = this.#owner
     this.#backlog = new PendingFrames()
-    if (slowPeer !== 'close') return
+    if (this.#owner.limits.slowPeer === 'close') this.#startStallTimeout()
+  }
+
+  #startStallTimeout (): void {
+    const { loop } = this.#owner.io
     this.#stallTimeout = new ProgressTimeout(this, loop, SLOW_PEER_MS, Infinity, () => {
+      // The peer has read everything, and is waiting for us.
+      const isPeerWaiting = this.#compression !== undefined && this.socket.writableLength === 0
+      if (isPeerWaiting) return this.#startStallTimeout()
       this.#clearBacklog()
       this.#owner.closeSlowPeer(this.bufferedBytes)
     })
@@ -149,6 +162,7 @@ export class SendQueue implements BatchWriter, TickTask {
   }
 
   #sendNow (frame: OutgoingFrame): boolean {
+    if (this.#compression !== undefined && !this.#backlogHasRoom()) this.#makeRoom()
     if (!this.#open) return false
     if (this.#hasRoom()) this.#addMessage(frame)
     else if (this.#backlogHasRoom()) this.#enqueue(new PreparedMessage(frame).frame(this.deflate))
@@ -161,6 +175,7 @@ export class SendQueue implements BatchWriter, TickTask {
    * reaches all subscribers before anything else happens.
    */
   broadcast (message: PreparedMessage): void {
+    if (this.#compression !== undefined && !this.#backlogHasRoom()) this.#makeRoom()
     if (!this.#open) return
     if (this.#hasRoom()) this.#addPrepared(message.frame(this.deflate))
     else if (this.#backlogHasRoom()) this.#enqueue(message.frame(this.deflate))
@@ -180,6 +195,17 @@ export class SendQueue implements BatchWriter, TickTask {
   }
 
   #hasRoom (): boolean { return this.#backlog === undefined && !this.#checkOverLimit() }
+
+  /** Like `#hasRoom`, but first catches up with compression if that may be what fills the queue. */
+  #makeRoom (): boolean {
+    if (this.#hasRoom()) return true
+    if (this.#compression === undefined) return false
+    do {
+      this.#compressNow()
+      if (this.#isHalfEmpty) this.#sendBacklog(false)
+    } while (this.#compression !== undefined || (this.#backlog !== undefined && this.#isHalfEmpty))
+    return this.#hasRoom()
+  }
 
   /**
    * Under `wait`, any message may join the backlog. Otherwise it can only queue behind a result.
@@ -239,6 +265,7 @@ export class SendQueue implements BatchWriter, TickTask {
   end (): void {
     if (this.#open) this.#sendBacklog(true)
     this.flush()
+    this.#compressNow()
     this.stop()
   }
 
@@ -246,6 +273,8 @@ export class SendQueue implements BatchWriter, TickTask {
   stop (): void {
     this.#open = false
     this.#broadcasts = undefined
+    this.#compression?.discard()
+    this.#compression = undefined
     this.#clearBacklog()
     this.#resolveDrainWaiters(false)
     this.#reportCaughtUp()
@@ -273,6 +302,14 @@ export class SendQueue implements BatchWriter, TickTask {
 
   /** Writes encoded frames to the socket, which may retain them. Also called by the batcher. */
   write (bytes: Uint8Array): void {
+    const compression = this.#compression
+    if (compression === undefined) return this.#writeToSocket(bytes)
+    compression.addWrite(bytes)
+    // Pongs are exempt from the other limits.
+    if (compression.followingCost > this.#owner.limits.maxBufferedBytes) this.#compressNow()
+  }
+
+  #writeToSocket (bytes: Uint8Array): void {
     // The socket's 'close' event comes later, but a handler that sends in a loop must notice now.
     if (this.socket.destroyed) return this.stop()
     this.bytesSent += bytes.length
@@ -317,10 +354,11 @@ export class SendQueue implements BatchWriter, TickTask {
     })
   }
 
-  /** The bytes in the socket and in the batches of this tick, plus the overhead per write. */
+  /** The buffered bytes except for the backlog, plus the overhead per write. */
   get #bufferedCost (): number {
     return this.socket.writableLength + this.#owner.io.batcher.lengthOf(this) +
-      (this.#broadcasts?.length ?? 0) + this.#pendingWrites * QUEUED_OVERHEAD_BYTES
+      (this.#broadcasts?.length ?? 0) + this.#pendingWrites * QUEUED_OVERHEAD_BYTES +
+      (this.#compression?.cost ?? 0)
   }
 
   get #isHalfEmpty (): boolean {
@@ -328,8 +366,8 @@ export class SendQueue implements BatchWriter, TickTask {
   }
 
   /**
-   * Returns true if the socket buffers more than `maxBufferedBytes`. May flush to find out, and
-   * notifies the owner when backpressure begins.
+   * Returns true if more than `maxBufferedBytes` are in the socket or being compressed. May flush to
+   * find out, and notifies the owner when the peer becomes slow.
    */
   #checkOverLimit (): boolean {
     const { maxBufferedBytes } = this.#owner.limits
@@ -338,7 +376,7 @@ export class SendQueue implements BatchWriter, TickTask {
     // `net.Socket` is flushed, because writing to another stream may run application code.
     if (this.socket instanceof Socket) this.flush()
     const cost = this.socket.writableLength + this.#pendingWrites * QUEUED_OVERHEAD_BYTES
-    if (cost <= maxBufferedBytes) return false
+    if (cost <= maxBufferedBytes) return cost + (this.#compression?.cost ?? 0) > maxBufferedBytes
     if (!this.#isReportedSlow) {
       this.#isReportedSlow = true
       this.#owner.peerIsSlow()
@@ -373,14 +411,54 @@ export class SendQueue implements BatchWriter, TickTask {
   }
 
   /** Adds a message to the batch, compressed if it reaches the threshold. */
-  #addMessage ({ opcode, data }: OutgoingFrame): void {
-    if (opcode !== 'ping') this.#countSent(1)
+  #addMessage (frame: OutgoingFrame): void {
+    const { opcode, data } = frame
+    if (opcode === 'ping') return this.#addFrame(FIRST_BYTES.ping, data)
+    this.#countSent(1)
     const { deflate } = this
-    const deflates = deflate !== undefined && opcode !== 'ping' &&
-      Buffer.byteLength(data) >= deflate.threshold
-    const payload = deflates ? deflateMessage(data, deflate.windowBits) : data
+    const size = deflate === undefined ? 0 : Buffer.byteLength(data)
+    if (deflate === undefined || size < deflate.threshold) {
+      this.#addPayload(FIRST_BYTES[opcode], data)
+    } else if (this.socket instanceof Socket && this.#owner.io.deflatePool.admits(size)) {
+      // Other streams are left out, because a write to one may run application code.
+      this.#compressLater(frame, size, deflate)
+    } else {
+      this.#addPayload(FIRST_BYTES[opcode] | RSV1, deflateMessage(data, deflate.windowBits))
+    }
+  }
+
+  #addPayload (firstByte: number, payload: string | Uint8Array): void {
     if (this.#announcesLargeMessages) this.#announce(Buffer.byteLength(payload))
-    this.#addFrame(deflates ? FIRST_BYTES[opcode] | RSV1 : FIRST_BYTES[opcode], payload)
+    this.#addFrame(firstByte, payload)
+  }
+
+  #compressLater (frame: OutgoingFrame, size: number, { windowBits }: Deflate): void {
+    this.flush()
+    if (!this.#open) return
+    this.#compression ??= new CompressionQueue(this.#owner.io.deflatePool, () => {
+      this.#writeCompressed()
+      this.#resume()
+    })
+    this.#compression.addMessage(frame, size, windowBits)
+  }
+
+  /** Compresses and writes the messages that are waiting for the thread pool. */
+  #compressNow (): void {
+    if (this.#compression === undefined) return
+    this.#compression.compressNow()
+    this.#writeCompressed()
+    this.#watchPendingWrites()
+  }
+
+  #writeCompressed (): void {
+    const writes = this.#compression?.takeReady() ?? []
+    if (this.#compression?.isEmpty === true) this.#compression = undefined
+    for (const { bytes, isMessage } of writes) {
+      const isAnnounced = isMessage && this.#announcesLargeMessages
+      const announcement = isAnnounced ? buildAnnouncement(bytes.length) : undefined
+      if (announcement !== undefined) this.#writeToSocket(announcement)
+      this.#writeToSocket(bytes)
+    }
   }
 
   /** Tells the peer that its pongs will be late, if the message that follows is large. */
@@ -443,15 +521,16 @@ export class SendQueue implements BatchWriter, TickTask {
     }
   }
 
-  /** Ensures that `#onWriteDone` is called when the buffered bytes have been sent. */
+  /** Ensures that `#resume` is called when the buffered bytes have been sent. */
   #watchPendingWrites (): void {
+    // The end of the compression calls `#resume`. An empty write would only spin until then.
+    if (this.#compression !== undefined) return
     // The first write to an idle socket has no callback, so queue an empty write that has one.
     if (this.#pendingWrites === 0) this.socket.write('', this.#trackWrite(true))
   }
 
-  /** Continues with the backlog and resolves `drained` after a write has completed or failed. */
-  #onWriteDone (): void {
-    this.#pendingWrites--
+  /** Continues with the backlog and resolves `drained` after a write or a compression. */
+  #resume (): void {
     const isAwaited =
       this.#backlog !== undefined || this.#drainWaiters !== undefined || this.#isReportedSlow
     if (!this.#open || !isAwaited) return
@@ -477,7 +556,8 @@ export class SendQueue implements BatchWriter, TickTask {
     this.#pendingWrites++
     return (this.#writeCallback ??= (error) => {
       if (error || this.socket.destroyed) this.stop()
-      this.#onWriteDone()
+      this.#pendingWrites--
+      this.#resume()
     })
   }
 }
