@@ -1,118 +1,115 @@
-import { once } from 'node:events'
-import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
+import type { Faults } from './proxy/forwarder.ts'
+import { callProxyProcess, type Method } from './proxy/remote.ts'
 import type { Teardown } from './server.ts'
 
-/** A TCP proxy on 127.0.0.1 that drops bytes and connections on demand. */
+/**
+ * A TCP proxy on 127.0.0.1 that drops bytes and connections on demand. It runs in another process,
+ * so that the network keeps working while the test's process is stalled. A fault is in effect when
+ * the method or the assignment returns.
+ */
 export class Proxy {
-  /** While true, bytes from the server to the clients are dropped. */
-  isMute = false
-  /** The one-way latency. */
-  delayMs = 0
-  /** The bandwidth towards the server. 0 means unlimited. */
-  bytesPerMs = 0
+  readonly port: number
+  readonly #faults: Faults
+  #isStopped = false
 
-  /** `targetPort` is the server's port. Changing it affects only new connections. */
-  constructor (
-    readonly port: number, public targetPort: number, private readonly links: ReadonlySet<Link>
-  ) {}
+  constructor (targetPort: number) {
+    this.#faults = { targetPort, isMute: false, isClosed: false, delayMs: 0, bytesPerMs: 0 }
+    this.port = callProxyProcess({ method: 'listen', faults: this.#faults, args: [] }) as number
+  }
+
+  /** The server's port. Changing it affects only new connections. */
+  get targetPort (): number { return this.#faults.targetPort }
+  set targetPort (targetPort: number) { this.#change({ targetPort }) }
+
+  /** While true, bytes from the server to the clients are dropped. */
+  get isMute (): boolean { return this.#faults.isMute }
+  set isMute (isMute: boolean) {
+    this.#faults.isMute = isMute
+    // Unmuting waits for a `cut` in the same tick, so that no byte can pass between the two.
+    if (isMute) this.#call('update')
+    else queueMicrotask(() => this.#call('update'))
+  }
+
+  /** While true, new connections are accepted but not forwarded to the server. */
+  get isClosed (): boolean { return this.#faults.isClosed }
+  set isClosed (isClosed: boolean) { this.#change({ isClosed }) }
+
+  /** The one-way latency. */
+  get delayMs (): number { return this.#faults.delayMs }
+  set delayMs (delayMs: number) { this.#change({ delayMs }) }
+
+  /** The bandwidth towards the server. 0 means unlimited. */
+  get bytesPerMs (): number { return this.#faults.bytesPerMs }
+  set bytesPerMs (bytesPerMs: number) { this.#change({ bytesPerMs }) }
 
   get connections (): number {
-    return this.links.size
+    return this.#sourcePorts().length
   }
 
   /**
    * Drops all bytes of the selected connections until `cut`. `isSelected` receives the source port
    * that the server sees.
    */
-  blackHole (isSelected: (port: number) => boolean = () => true): void {
-    for (const link of this.links) {
-      if (isSelected(link.target?.localPort ?? 0)) link.isBlackHole = true
-    }
+  blackHole (isSelected?: (port: number) => boolean): void {
+    if (isSelected === undefined) this.#call('blackHole')
+    else this.#call('blackHole', this.#sourcePorts().filter((port) => isSelected(port)))
   }
-
-  /** While true, new connections are accepted but not forwarded to the server. */
-  isClosed = false
 
   /** Resets all connections. Until `reconnect`, new ones are accepted but not forwarded. */
   disconnect (): void {
-    this.isClosed = true
+    this.#faults.isClosed = true
     this.cut()
   }
 
   reconnect (): void {
-    this.isClosed = false
+    this.#faults.isClosed = false
     this.cut()
   }
 
+  /** Stops reading from the clients. */
   stall (): void {
-    for (const { client } of this.links) client.pause()
+    this.#call('stall')
   }
 
   /** Forwards nothing until the returned function is called, as if the server were unresponsive. */
   pause (): () => void {
-    const sockets = [...this.links].flatMap(({ client, target }) => [client, target])
-    for (const socket of sockets) socket?.pause()
-    return () => { for (const socket of sockets) socket?.resume() }
+    this.#call('pause')
+    return () => { this.#call('resume') }
   }
 
+  /** Writes to every client. */
   send (bytes: string): void {
-    for (const { client } of this.links) client.write(bytes)
+    this.#call('send', bytes)
   }
 
+  /** Resets all connections. */
   cut (): void {
-    for (const link of this.links) link.destroy()
-  }
-}
-
-class Link {
-  isBlackHole: boolean
-
-  constructor (readonly client: Socket, readonly target: Socket | undefined) {
-    this.isBlackHole = target === undefined
+    this.#call('cut')
   }
 
-  destroy (): void {
-    for (const socket of [this.client, this.target]) {
-      // Node never closes a socket that is reset while its FIN is pending, so the process would
-      // hang.
-      if (socket?.writableEnded === true) socket.destroy()
-      else socket?.resetAndDestroy()
-    }
+  /** Later calls have no effect, because other teardown steps may still make them. */
+  stop (): void {
+    this.#call('stop')
+    this.#isStopped = true
+  }
+
+  #sourcePorts (): number[] {
+    return this.#call('sourcePorts') as number[] | undefined ?? []
+  }
+
+  #change (faults: Partial<Faults>): void {
+    Object.assign(this.#faults, faults)
+    this.#call('update')
+  }
+
+  #call (method: Method, ...args: unknown[]): unknown {
+    if (this.#isStopped) return undefined
+    return callProxyProcess({ port: this.port, faults: this.#faults, method, args })
   }
 }
 
 export async function startProxy (t: Teardown, targetPort: number): Promise<Proxy> {
-  const links = new Set<Link>()
-  const server = createServer((client) => {
-    const target = proxy.isClosed ? undefined : connect(proxy.targetPort, '127.0.0.1')
-    const link = new Link(client, target)
-    links.add(link)
-    const carry = (to: Socket | undefined) => (bytes: Buffer) => {
-      if (link.isBlackHole || (to === client && proxy.isMute)) return
-      if (proxy.delayMs === 0) to?.write(bytes)
-      else setTimeout(() => { if (to?.destroyed === false) to.write(bytes) }, proxy.delayMs)
-    }
-    client.on('data', carry(target)).on('data', ({ length }: Buffer) => {
-      if (proxy.bytesPerMs === 0) return
-      client.pause()
-      setTimeout(() => client.resume(), length / proxy.bytesPerMs)
-    })
-    target?.on('data', carry(client))
-    for (const socket of [client, target]) {
-      socket?.on('error', () => {}).on('close', () => {
-        // In a black hole the other end stays open, and `cut` must still find the link.
-        if (link.isBlackHole && !(client.destroyed && (target?.destroyed ?? true))) return
-        links.delete(link)
-        client.destroy()
-        target?.destroy()
-      })
-    }
-  }).listen(0, '127.0.0.1')
-  await once(server, 'listening')
-  const proxy = new Proxy((server.address() as AddressInfo).port, targetPort, links)
-  t.teardown(() => {
-    server.close()
-    proxy.cut()
-  })
+  const proxy = new Proxy(targetPort)
+  t.teardown(() => proxy.stop())
   return proxy
 }
