@@ -1,6 +1,8 @@
 import t from 'tap'
 import fc from 'fast-check'
 import { Ajv } from 'ajv'
+import { runs } from '../helpers/random.ts'
+import { CAMPAIGN } from '../helpers/scale.ts'
 
 const load = (name: string): Promise<any> => import(`../../src/asyncapi/page/${name}.mjs`)
 
@@ -64,8 +66,7 @@ void t.test('check accepts and rejects the same values as Ajv', async (t) => {
       fc.dictionary(key, tie('value'), { maxKeys: 3, noNullPrototype: true })
     )
   })).value
-  const seed = process.env['FUZZ_SEED']
-  const settings = { numRuns: 400, ...seed !== undefined && { seed: Number(seed) } }
+  const settings = runs(CAMPAIGN ? 4000 : 400)
   for (const schema of SCHEMAS) {
     const validate = ajv.compile({ ...schema, ...document })
     const same = fc.property(value, (message) =>
@@ -95,6 +96,6 @@ void t.test('sample returns a value that matches the schema', async (t) => {
 void t.test('the console indents JSON like JSON.stringify, without rounding numbers', async (t) => {
   const { indent } = await load('payload')
   fc.assert(fc.property(fc.jsonValue(), fc.constantFrom(0, 1), (value, space) =>
-    t.equal(indent(JSON.stringify(value, null, space)), JSON.stringify(value, null, 2))))
+    t.equal(indent(JSON.stringify(value, null, space)), JSON.stringify(value, null, 2))), runs(100))
   t.equal(indent('[8389766145050669870,1.0]'), '[\n  8389766145050669870,\n  1.0\n]')
 })

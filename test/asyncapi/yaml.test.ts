@@ -2,11 +2,10 @@ import fc from 'fast-check'
 import t from 'tap'
 import { parse } from 'yaml'
 import { toYaml } from '../../src/asyncapi/yaml.ts'
+import { runs } from '../helpers/random.ts'
+import { CAMPAIGN } from '../helpers/scale.ts'
 
 const jsYaml = require('js-yaml') as { load: (text: string) => unknown }
-
-const seed = Number(process.env['FUZZ_SEED'] ?? Date.now())
-const numRuns = Number(process.env['FUZZ_RUNS'] ?? 1000)
 
 const TRICKY_STRINGS = [
   '', ' ', 'a ', ' a', 'null', 'True', 'no', '~', '1', '1e3', 'e1', '0x1', '.5', '-', '- a', '? a',
@@ -42,7 +41,7 @@ void t.test('parsers of YAML 1.1 and 1.2 read back the same value', async (t) =>
       t.equal(JSON.stringify(parse(yaml, options)), wanted)
     }
     t.equal(JSON.stringify(jsYaml.load(yaml)), wanted)
-  }), { seed, numRuns })
+  }), runs(CAMPAIGN ? 10_000 : 1000))
 })
 
 void t.test('avoids escaped surrogates, which libyaml rejects', async (t) => {

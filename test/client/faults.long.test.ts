@@ -230,17 +230,12 @@ const cases: Record<string, (t: Test, run: Run) => Promise<void>> = {
 
   async 'pings keep a proxy from dropping the connection' (t, run) {
     const server = await startScripted(t)
-    const { port } = await idleProxy(t, server.port, 800)
+    // A long limit, because the connection is also idle while the client's process is blocked.
+    const { port } = await idleProxy(t, server.port, 3000)
     const url = `ws://127.0.0.1:${port}/`
-    // Up to three runs, because the connection is also idle while the client's process is blocked.
-    for (let runs = 1; ; runs++) {
-      const before = server.upgrades
-      const kept = await run({ url, answers: 2, pauseMs: 1200, pingMs: 50 })
-      if (server.upgrades > before + 1 && runs < 3) continue
-      t.match(kept, { answered: { length: 2 }, failed: [] })
-      t.equal(server.upgrades, before + 1)
-      break
-    }
+    const kept = await run({ url, answers: 2, pauseMs: 3500, pingMs: 50 })
+    t.match(kept, { answered: { length: 2 }, failed: [] })
+    t.equal(server.upgrades, 1)
   },
 
   async 'fetches a fresh token when the old one expires' (t, run) {

@@ -7,11 +7,11 @@ import { WebSocket } from 'ws'
 import { connect, join, type Client, type Subscription } from '../../src/client/index.ts'
 import { topic, typed } from '../../src/index.ts'
 import { FUZZ_SEED, pick, randomFrom, type Random } from '../helpers/random.ts'
-import { LONG } from '../helpers/scale.ts'
+import { CAMPAIGN } from '../helpers/scale.ts'
 import { startUntyped } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 
-const STEPS = LONG ? 30_000 : 2500
+const STEPS = CAMPAIGN ? 30_000 : 2500
 const CLIENTS = 3
 const ROOMS = ['a', 'b', 'c']
 /** Below the server's limit of 16 joins of one kept topic per connection. */

@@ -7,7 +7,7 @@ import { EventLoop } from '../../src/server/event-loop.ts'
 import { runPlan, World } from '../helpers/lifecycle.ts'
 import type { Op } from '../helpers/lifecycle-model.ts'
 import { runs, weigh } from '../helpers/random.ts'
-import { LONG } from '../helpers/scale.ts'
+import { CAMPAIGN } from '../helpers/scale.ts'
 import { watchProcess } from '../helpers/until.ts'
 
 /** What a callback, or the test, does with a mailbox. */
@@ -187,7 +187,7 @@ const command = fc.oneof(...weigh<Command>(
 ))
 
 void t.test('random operations on a mailbox match the model', async (t) => {
-  const settings = runs(LONG ? 3000 : 500)
+  const settings = runs(CAMPAIGN ? 3000 : 500)
   const seen = { full: 0, refused: 0 }
   const upTo = (max: number) => fc.integer({ min: 1, max })
   const limits = fc.record({
@@ -230,7 +230,7 @@ const plan = fc.record({
 
 void t.test('random operations on a connection match the model', async (t) => {
   const faults = watchProcess(t, 'unhandledRejection')
-  const settings = runs(LONG ? 400 : 150)
+  const settings = runs(CAMPAIGN ? 400 : 150)
   const world = new World(t)
   const ends: Record<string, number> = {}
   await fc.assert(fc.asyncProperty(plan, async (one) => {

@@ -1,4 +1,3 @@
-import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Pool, PoolClient } from 'pg'
@@ -10,6 +9,7 @@ import { findFreePort } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { begin } from '../helpers/postgres-rooms.ts'
 import { createPool, startPostgres, type PostgresServer } from '../helpers/postgres.ts'
+import { FUZZ_SEED, randomFrom } from '../helpers/random.ts'
 import { startServerProcess, type ServerProcess } from '../helpers/server-process.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
@@ -25,6 +25,8 @@ const SLOW_COUNTER = 'slow counter'
 const FAULT_INTERVAL_MS = 800
 const LONG_TRANSACTION_MS = 10_000
 const ROLLED_BACK = 'rolled back'
+
+const random = randomFrom(FUZZ_SEED)
 
 void t.test('delivers exactly the committed messages, in order, despite faults', {
   skip: skipWithout('postgres')
@@ -113,7 +115,7 @@ async function write (pool: Pool, counter: string, signal: AbortSignal): Promise
     let client: PoolClient | undefined
     try {
       client = await pool.connect()
-      const rollsBack = randomInt(5) === 0
+      const rollsBack = random(5) === 0
       await client.query('BEGIN')
       await incrementAndBroadcast(client, counter, rollsBack ? ROLLED_BACK : counter)
       await client.query(rollsBack ? 'ROLLBACK' : 'COMMIT')
@@ -135,7 +137,7 @@ async function incrementAndBroadcast (
     'UPDATE counters SET value = value + 1 WHERE name = $1 RETURNING value', [counter]
   )
   // Either order, which would deadlock if a broadcast locked its topic.
-  for (const name of randomInt(2) === 0 ? TOPICS : TOPICS.toReversed()) {
+  for (const name of random(2) === 0 ? TOPICS : TOPICS.toReversed()) {
     const kept = topic(name, { keep: { messages: 60_000, ms: 60_000 } })
     await client.query('SELECT websock.broadcast($1)', [encodeBroadcast(kept, { nick, n: value })])
   }
@@ -187,7 +189,7 @@ class RecoveringClient {
   async #stayConnected (ports: readonly number[]): Promise<void> {
     while (!this.#isClosed) {
       const query = new URLSearchParams({ nick: this.nick, since: this.#position })
-      const port = ports[randomInt(ports.length)]
+      const port = ports[random(ports.length)]
       const socket = new WebSocket(`ws://127.0.0.1:${port}/${this.topic}?${query}`)
       this.#socket = socket
       socket.on('message', (data) => this.#receive(JSON.parse(String(data))))

@@ -1,5 +1,10 @@
-/**
- * True in `npm run test:long`. Files that read it run there with more seeds, connections, seconds
- * or kinds of clients than in `npm test`. The script `test:long` finds them by their import.
- */
+// `scripts/test-slow.js` finds the files that import one of these, and runs them a second time.
+
+/** True in `npm run test:long`, for the slow cases of a file that is otherwise fast. */
 export const LONG = process.env.TEST_SCALE === 'long'
+
+/**
+ * True in `npm run test:campaigns`. Random tests then try more inputs, and tests that install
+ * packages take the newest versions.
+ */
+export const CAMPAIGN = process.env.TEST_SCALE === 'campaigns'

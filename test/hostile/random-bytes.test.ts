@@ -5,12 +5,12 @@ import { connect, type Client } from '../helpers/client.ts'
 import { cut, mutateFrame, mutateHandshake } from '../helpers/fuzz.ts'
 import { FUZZ_SEED, pick, randomFrom, type Random } from '../helpers/random.ts'
 import { connectRaw, handshake } from '../helpers/raw.ts'
-import { LONG } from '../helpers/scale.ts'
+import { CAMPAIGN } from '../helpers/scale.ts'
 import { startServer, type Teardown, type TestServer } from '../helpers/server.ts'
 import { until, watchProcess } from '../helpers/until.ts'
 
 // `FUZZ_INPUTS=200000` sets the number of trials. `FUZZ_TRIAL=1234` starts at trial 1234.
-const INPUTS = Number(process.env.FUZZ_INPUTS ?? (LONG ? 20_000 : 500))
+const INPUTS = Number(process.env.FUZZ_INPUTS ?? (CAMPAIGN ? 20_000 : 500))
 const FIRST = Number(process.env.FUZZ_TRIAL ?? 0)
 const CONCURRENCY = 64
 

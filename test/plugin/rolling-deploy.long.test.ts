@@ -2,11 +2,14 @@ import { setTimeout as later } from 'node:timers/promises'
 import t from 'tap'
 import { WebSocket } from 'ws'
 import { startProxy } from '../helpers/proxy.ts'
+import { FUZZ_SEED, randomFrom } from '../helpers/random.ts'
 import { startServerProcess, type ServerProcess } from '../helpers/server-process.ts'
 import { until } from '../helpers/until.ts'
 
 const CLIENTS = 50
 const IN_FLIGHT = 4
+
+const random = randomFrom(FUZZ_SEED)
 
 /** The records of all clients. */
 const ledger = {
@@ -43,7 +46,7 @@ class PersistentClient {
     while (!this.#stopping || this.#unconfirmed.length > 0) {
       await this.#connectOnce()
       this.served = false
-      await later(5 + Math.random() * 20)
+      await later(5 + random(20))
     }
   }
 

@@ -5,7 +5,7 @@ import {
 import { hasInvalidText, readFrame } from '../helpers/frames.ts'
 import { buildScript } from '../helpers/fuzz.ts'
 import { FUZZ_SEED, randomFrom } from '../helpers/random.ts'
-import { LONG } from '../helpers/scale.ts'
+import { CAMPAIGN } from '../helpers/scale.ts'
 import { HTTPS } from '../helpers/server.ts'
 
 /*
@@ -24,7 +24,7 @@ import { HTTPS } from '../helpers/server.ts'
  */
 
 // `FUZZ_TRIAL=1234` repeats trial 1234. `DIFFERENTIAL_TRIALS=10000` sets the number of trials.
-const TRIALS = Number(process.env.DIFFERENTIAL_TRIALS ?? (LONG ? 2000 : 100))
+const TRIALS = Number(process.env.DIFFERENTIAL_TRIALS ?? (CAMPAIGN ? 2000 : 100))
 const ONLY = process.env.FUZZ_TRIAL
 const CONCURRENCY = 32
 

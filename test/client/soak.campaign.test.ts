@@ -1,12 +1,13 @@
 // Clients under random faults: reset and silent connections, a stalled server, sleep, no network.
 // The server counts how often it handles each message. For a longer run:
-// `CLIENT_SOAK_SECONDS=600 npx tap --timeout=700 test/client/soak.long.test.ts`.
+// `CLIENT_SOAK_SECONDS=600 npx tap --timeout=700 test/client/soak.campaign.test.ts`.
 import { setTimeout as later } from 'node:timers/promises'
 import t from 'tap'
 import { WebSocket } from 'ws'
 import { connect } from '../../src/client/index.ts'
 import { typed } from '../../src/index.ts'
 import { startProxy } from '../helpers/proxy.ts'
+import { FUZZ_SEED, pick, randomFrom } from '../helpers/random.ts'
 import { startServer } from '../helpers/server.ts'
 import { moveClock, setGlobal } from './helpers.ts'
 
@@ -67,20 +68,23 @@ void t.test(TITLE, { timeout: (SECONDS + 60) * 1000 }, async (t) => {
       seen.add(n)
     })
     client.subscribe(({ status }) => count(status))
+    // The pauses between messages have their own generator, because their number varies.
+    const random = randomFrom(FUZZ_SEED + id)
+    const randomPause = randomFrom(random(2 ** 31))
     const faults = {
       cut: async () => proxy.cut(),
       silence: async () => proxy.blackHole(),
       async stall () {
         const resume = proxy.pause()
         // About as long as the client waits for the answer to a ping.
-        await later(1500 * Math.random())
+        await later(random(1500))
         resume()
       },
       async sleep () {
         for (const since = performance.now(); performance.now() < since + 300;);
         pass(8 * 3_600_000)
         // The connection may have survived.
-        if (Math.random() < 0.5) proxy.cut()
+        if (random(2) === 0) proxy.cut()
       },
       async offline () {
         offline++
@@ -93,9 +97,9 @@ void t.test(TITLE, { timeout: (SECONDS + 60) * 1000 }, async (t) => {
     }
     const cutting = (async () => {
       while (performance.now() < until) {
-        const waitMs = -Math.log(1 - Math.random()) * FAULT_EVERY_MS
+        const waitMs = -Math.log(1 - random(1000) / 1000) * FAULT_EVERY_MS
         await later(Math.min(waitMs, Math.max(0, until - performance.now())))
-        const fault = FAULTS[Math.floor(Math.random() * FAULTS.length)] ?? 'cut'
+        const fault = pick(random, FAULTS)
         count(fault)
         await faults[fault]()
       }
@@ -120,7 +124,7 @@ void t.test(TITLE, { timeout: (SECONDS + 60) * 1000 }, async (t) => {
         // `onDrop` may have been called for this message within `send`.
         if (!fates.has(n)) fates.set(n, result)
       }
-      await later(Math.random() * 20)
+      await later(randomPause(20))
     }
     await Promise.all([...requests, cutting])
     t.not(client.getSnapshot().status, 'closed', 'no client has given up')
@@ -133,7 +137,7 @@ void t.test(TITLE, { timeout: (SECONDS + 60) * 1000 }, async (t) => {
   }
   await Promise.all(Array.from({ length: CLIENTS }, (_, id) => runClient(id)))
 
-  t.comment(JSON.stringify(totals))
+  t.comment(`seed ${FUZZ_SEED}: ${JSON.stringify(totals)}`)
   t.strictSame([...ran].filter(([, times]) => times !== 1), [], 'each message was handled once')
   const { resolved = 0, rejected = 0, queued = 0, open = 0 } = totals
   const faults = FAULTS.reduce((sum, fault) => sum + (totals[fault] ?? 0), 0)
