@@ -12,7 +12,11 @@ module.exports = [
       'example/dist/**',
       '.tap/**',
       'coverage/**',
-      'test/types/mistakes/**'
+      'test/types/mistakes/**',
+      // Tests create these, possibly while lint is running.
+      '.docs-*/**',
+      'recipe-*/**',
+      'test/fixtures/runner-*/**'
     ]
   }),
   {

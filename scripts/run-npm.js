@@ -22,4 +22,11 @@ function findNpmScript () {
   return join(dirname(process.execPath), 'node_modules/npm/bin/npm-cli.js')
 }
 
-module.exports = { runNpm }
+/** Returns the version of a package in this repository's package-lock.json. */
+function lockedVersionOf (name) {
+  const locked = require('../package-lock.json').packages[`node_modules/${name}`]
+  if (locked === undefined) throw new Error(`${name} is not in package-lock.json`)
+  return locked.version
+}
+
+module.exports = { lockedVersionOf, runNpm }

@@ -1,15 +1,31 @@
 #!/usr/bin/env bash
-# Runs the core tests (scripts/test-core.js) on each given version of Node:
-# bash scripts/test-node.sh 22 24 26
+# Runs `npm test` on each given version of Node: `npm run test:node -- 22 24 26.1.0`.
+# A major version that .ci/versions pins stands for that version. Node comes from conda-forge if
+# micromamba is installed, and otherwise from the npm registry.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-npm run --silent build:example
+# shellcheck source=.ci/versions
+source .ci/versions
+folder=$(mktemp -d)
+trap 'rm -rf "$folder"' EXIT
+
+# install_node VERSION PREFIX: prints the path of the program
+install_node () {
+  if command -v micromamba >/dev/null; then
+    micromamba create --quiet --yes --prefix "$2" --channel conda-forge "nodejs=$1" >&2 &&
+      echo "$2/bin/node"
+  else
+    npx --yes --package "node@$1" node --print process.execPath
+  fi
+}
+
 status=0
 for version in "$@"; do
-  for attempt in 1 2 3; do
-    npx --yes --package "node@$version" node --version >/dev/null && break
-    echo "node@$version could not be fetched, attempt $attempt" >&2
-  done
-  npx --yes --package "node@$version" node scripts/test-core.js || status=1
+  pinned="NODE_${version//[^0-9]/_}"
+  program=$(install_node "${!pinned:-$version}" "$folder/$version")
+  # Only `node` goes on the PATH, not the other programs that were installed with it.
+  ln -sf "$program" "$folder/node"
+  echo "# Node $("$folder/node" --version)"
+  PATH="$folder:$PATH" npm test || status=1
 done
 exit "$status"

@@ -5,19 +5,23 @@
 // with the newest TypeScript and @types/node.
 //
 // `npm run test:peers` uses the lowest and the newest peers that package.json allows.
+// `npm run test:peers -- --lowest` uses only the lowest, with this repository's TypeScript and
+// @types/node, so that no new release of theirs can change the result.
 // `npm run test:peers -- 5.12.4` uses that version of Fastify.
 const { execFileSync, spawnSync } = require('node:child_process')
 const { mkdtempSync, rmSync, writeFileSync } = require('node:fs')
 const { tmpdir } = require('node:os')
 const { join } = require('node:path')
 const { peerDependencies } = require('../package.json')
-const { runNpm } = require('./run-npm.js')
+const { lockedVersionOf, runNpm } = require('./run-npm.js')
 
 const root = join(__dirname, '..')
+const isPinned = process.argv.includes('--lowest')
 const lowest = (name) => /\d+\.\d+\.\d+/.exec(peerDependencies[name])[0]
 const newest = /\d+\.\d+\.\d+-[\w.]+/.exec(peerDependencies.fastify)[0]
+const LOWEST = { fastify: lowest('fastify'), typebox: lowest('typebox') }
 const SETS = [
-  { fastify: lowest('fastify'), typebox: lowest('typebox') },
+  LOWEST,
   { fastify: '5', typebox: '1' },
   // Fastify 6 needs Node 22.
   ...(Number(process.versions.node.split('.')[0]) >= 22 ? [{ fastify: newest, typebox: '1' }] : [])
@@ -63,10 +67,15 @@ try {
   const [{ filename }] = JSON.parse(
     runNpm(root, 'pack', '--json', '--ignore-scripts', '--pack-destination', folder)
   )
-  const asked = process.argv.slice(2).map((fastify) => ({ fastify, typebox: '1' }))
-  for (const set of asked.length > 0 ? asked : SETS) tryPeers(join(folder, filename), set)
+  for (const set of selectSets()) tryPeers(join(folder, filename), set)
 } finally {
   rmSync(folder, { recursive: true, force: true })
+}
+
+function selectSets () {
+  if (isPinned) return [LOWEST]
+  const asked = process.argv.slice(2).map((fastify) => ({ fastify, typebox: '1' }))
+  return asked.length > 0 ? asked : SETS
 }
 
 /** Prints one line on success. Throws, with the program's output, on failure. */
@@ -92,7 +101,8 @@ function tryPeers (tarball, { fastify, typebox }) {
  * not run. Errors in other packages' declarations are ignored.
  */
 function checkDeclarations (consumer) {
-  const types = ['typescript@latest', '@types/node@latest']
+  const types = ['typescript', '@types/node']
+    .map((name) => `${name}@${isPinned ? lockedVersionOf(name) : 'latest'}`)
   runNpm(consumer, 'install', '--no-audit', '--no-fund', '--save-dev', ...types)
   const source = "import websock from 'fastify-websock'\nexport { websock }\n"
   writeFileSync(join(consumer, 'types.mts'), source)

@@ -126,7 +126,8 @@ function compileDocs (checkout) {
 function tapCommand (args) {
   // Named here, because the released commit may have another reporter, or none.
   const reporter = `--reporter=${join(ROOT, 'test/helpers/reporter.mjs')}`
-  return [binary('tap'), reporter, ...options.tapArgs, ...args]
+  // Fewer jobs than in `npm test`: a released test cannot be given more time.
+  return [binary('tap'), reporter, '--jobs=3', ...options.tapArgs, ...args]
 }
 
 /** Runs a command at the lowest priority, so that it does not delay the timers of any test. */

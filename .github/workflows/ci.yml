@@ -13,17 +13,11 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  ci:
-    runs-on: ubuntu-24.04
-    # Debian has chromium, redis-server, nats-server and prometheus as packages, which .ci/run
-    # installs: Ubuntu's chromium is a snap, which does not run in a container.
-    container: node:20-trixie
-    timeout-minutes: 60
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          # `npm run test:released` reads the released commits.
-          fetch-depth: 0
-      # The folder belongs to the user of the runner, and Git in the container runs as root.
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: bash .ci/run
+  suite:
+    strategy:
+      fail-fast: false
+      matrix:
+        suite: [lint, types, peers, long, released, test, node-22, node-24, node-26]
+    uses: ./.github/workflows/suite.yml
+    with:
+      suite: ${{ matrix.suite }}

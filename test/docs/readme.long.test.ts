@@ -4,12 +4,14 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 import { startProgram } from '../helpers/example.ts'
-import { runNpm } from '../helpers/npm.ts'
+import { lockedVersionOf, runNpm } from '../helpers/npm.ts'
 import { pack } from '../helpers/pack.ts'
+import { CAMPAIGN } from '../helpers/scale.ts'
 import { watchOutput } from './output.ts'
 import { namedBlocksOf, readPage } from './pages.ts'
 
 const README = readPage('README.md')
+const TSX_VERSION = '4.23.16'
 /** What `npx tsx` runs, in one process that a test can kill. Node 20 needs the flag. */
 const TSX = ['--import', 'tsx', ...'WebSocket' in globalThis ? [] : ['--experimental-websocket']]
 
@@ -22,7 +24,7 @@ void t.test('the example runs in an empty folder after the install command', asy
   await mkdir(project)
 
   const [, packages = ''] = /^npm install (.+)$/m.exec(README) ?? []
-  const names = packages.split(' ').map((name) => name.endsWith('.tgz') ? tarball : name)
+  const names = packages.split(' ').map((name) => name.endsWith('.tgz') ? tarball : pin(name))
   // Without --prefix, npm would use a package.json that happens to be in a parent folder.
   runNpm(project, 'install', '--prefix', project, '--no-audit', '--no-fund', ...names)
 
@@ -42,3 +44,9 @@ void t.test('the example runs in an empty folder after the install command', asy
   t.match(await prints('shares'), /\b3\b/)
   t.match(await prints('ACME'), /100\./)
 })
+
+/** Only the campaigns install the newest versions, as a reader does. */
+function pin (name: string): string {
+  if (CAMPAIGN) return name
+  return `${name}@${name === 'tsx' ? TSX_VERSION : lockedVersionOf(name)}`
+}

@@ -9,7 +9,8 @@ import t, { type Test } from 'tap'
 import { createFolder } from '../helpers/brokers.ts'
 import { findProgram, skipOnWindows, skipWithout } from '../helpers/browser.ts'
 import { connect, refused } from '../helpers/client.ts'
-import { runNpm } from '../helpers/npm.ts'
+import { lockedVersionOf, runNpm } from '../helpers/npm.ts'
+import { CAMPAIGN } from '../helpers/scale.ts'
 import { killAtExit } from '../helpers/server-process.ts'
 import { until } from '../helpers/until.ts'
 
@@ -163,7 +164,10 @@ function installPackage (): string {
     join(__dirname, '../..'), 'pack', '--json', '--ignore-scripts', '--pack-destination', folder
   ))
   writeFileSync(join(folder, 'package.json'), '{ "private": true }')
-  runNpm(folder, 'install', '--no-audit', '--no-fund', `./${filename}`, 'fastify@5', 'typebox@1')
+  const peers = CAMPAIGN
+    ? ['fastify@5', 'typebox@1']
+    : ['fastify', 'typebox'].map((name) => `${name}@${lockedVersionOf(name)}`)
+  runNpm(folder, 'install', '--no-audit', '--no-fund', `./${filename}`, ...peers)
   copyFileSync(join(__dirname, 'server.mjs'), join(folder, 'server.mjs'))
   return folder
 }

@@ -1,13 +1,12 @@
 'use strict'
 
-// Compiles a folder quickly, without a type check or declarations. `node scripts/transpile.js src`
-// writes dist, and `node scripts/transpile.js example` writes example/dist.
+// Compiles the examples into example/dist, without a type check.
 const { mkdirSync, readdirSync, readFileSync, writeFileSync } = require('node:fs')
 const { dirname, join } = require('node:path')
 const { transformSync } = require('esbuild')
 
-const [, , folder] = process.argv
-const target = join(__dirname, '..', folder === 'src' ? 'dist' : `${folder}/dist`)
+const folder = join(__dirname, '../example')
+const target = join(folder, 'dist')
 for (const name of readdirSync(folder, { recursive: true })) {
   if (!name.endsWith('.ts') || name.startsWith('dist')) continue
   const options = { loader: 'ts', format: 'cjs', platform: 'node', target: 'es2022' }

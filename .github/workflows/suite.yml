@@ -1,0 +1,33 @@
+name: Suite
+
+on:
+  workflow_call:
+    inputs:
+      suite:
+        description: The argument of .ci/run
+        type: string
+        required: true
+
+permissions:
+  contents: read
+
+jobs:
+  run:
+    runs-on: ubuntu-24.04
+    # Debian has chromium, redis-server, nats-server and prometheus as packages, which .ci/run
+    # installs: Ubuntu's chromium is a snap, which does not run in a container.
+    container:
+      image: node:20.20.2-bookworm
+      # Tests kill brokers, and something has to reap their children.
+      options: --init
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The compatibility tests read the released commits.
+          fetch-depth: 0
+      # The folder belongs to the user of the runner, and Git in the container runs as root.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: bash .ci/run "$SUITE"
+        env:
+          SUITE: ${{ inputs.suite }}
