@@ -8,6 +8,8 @@ const { readdirSync, readFileSync } = require('node:fs')
 const { join } = require('node:path')
 
 const ROOT = join(__dirname, '..')
+/** Ends a file that hangs. The slowest ones take minutes on a busy machine. */
+const TIMEOUT_SECONDS = 480
 /**
  * A suite has the files with one of its `names`, and those that import its `flag` from
  * test/helpers/scale.ts. Most long tests wait for timeouts, so more of them run at a time.
@@ -25,7 +27,8 @@ if (name === 'campaigns') {
   env.FUZZ_SEED ??= String(randomInt(2 ** 24))
   console.log(`# To repeat this run: FUZZ_SEED=${env.FUZZ_SEED} npm run test:campaigns`)
 }
-const args = [`--jobs=${suite.jobs}`, ...tapArgs, ...findFiles(suite)]
+const limits = [`--jobs=${suite.jobs}`, `--timeout=${TIMEOUT_SECONDS}`]
+const args = [...limits, ...tapArgs, ...findFiles(suite)]
 const tap = join(ROOT, 'node_modules/.bin/tap')
 process.exitCode = spawnSync(tap, args, { cwd: ROOT, env, stdio: 'inherit' }).status ?? 1
 

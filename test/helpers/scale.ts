@@ -4,7 +4,7 @@
 export const LONG = process.env.TEST_SCALE === 'long'
 
 /**
- * True in `npm run test:campaigns`. Random tests then try more inputs, and tests that install
- * packages take the newest versions.
+ * True in `npm run test:campaigns`. Tests then try more inputs or combinations, and those that
+ * install packages take the newest versions.
  */
 export const CAMPAIGN = process.env.TEST_SCALE === 'campaigns'
