@@ -1,4 +1,5 @@
 import type { AnyContext } from '../handler/context.ts'
+import { mayBeControl, type Calls } from '../procedures/calls.ts'
 import type { ConnectionItem } from './dispatch.ts'
 import type { PendingQuestions } from './pending-questions.ts'
 import type { RunningRequest } from './requests/protocol.ts'
@@ -11,33 +12,47 @@ import { Request, type RequestOwner } from './requests/request.ts'
 export interface InboundOwner extends RequestOwner {
   readonly state: unknown
   readonly context: AnyContext
+  readonly calls: Calls
   /** Undefined before the first `ws.ask`. */
   readonly askedQuestions: PendingQuestions | undefined
 }
 
 /**
  * Queues a received frame in the mailbox. It is decoded only in its turn, unless it may hold
- * several messages, or one that cannot wait: a response to `ws.ask`.
+ * several messages, or one that cannot wait: a response to `ws.ask`, or the control message of a
+ * call.
  */
 export function queueFrame (connection: InboundOwner, frame: string | Buffer, bytes: number): void {
-  const { askedQuestions: questions, mailbox, route } = connection
-  const mustSplit = route.hasBatchingCodec || questions?.mayBeAnswer(frame) === true
+  const { askedQuestions: questions, route } = connection
+  const mustSplit = route.hasBatchingCodec || questions?.mayBeAnswer(frame) === true ||
+    (takesControlsEarly(connection) && mayBeControl(frame, bytes))
   // A frame that cannot be split is queued as it is, so that its problem is reported in its turn.
   const parts = mustSplit ? route.split(frame) : undefined
-  if (parts === undefined) {
-    return mailbox.post({ callback: route.firstCallback, bytes, input: frame })
-  }
+  if (parts === undefined) return post(connection, frame, bytes)
+
   const others = parts.filter(({ message }) => questions?.takeAnswer(message) !== true)
-  if (!route.hasBatchingCodec) {
-    const isAnswer = others.length < parts.length
-    if (!isAnswer) mailbox.post({ callback: route.firstCallback, bytes, input: frame })
-    return
+  if (route.hasBatchingCodec) {
+    for (const part of others) {
+      if (takeControl(connection, part.message) && others.length === 1) return
+      // The last message carries the frame's size, because the frame is in memory until then.
+      post(connection, part, part === others.at(-1) ? bytes : 0)
+    }
+  } else if (others.length === parts.length && !takeControl(connection, parts[0]?.message)) {
+    post(connection, frame, bytes)
   }
-  for (const part of others) {
-    // The last message carries the frame's size, because the frame is in memory until then.
-    const size = part === others.at(-1) ? bytes : 0
-    mailbox.post({ callback: route.firstCallback, bytes: size, input: part })
-  }
+}
+
+function takesControlsEarly ({ mailbox, route }: InboundOwner): boolean {
+  return route.hasProcedures && (mailbox.busy || mailbox.closed)
+}
+
+/** Returns true if the message has been handled, and need not be queued. */
+function takeControl (connection: InboundOwner, message: unknown): boolean {
+  return takesControlsEarly(connection) && connection.calls.takeEarly(message)
+}
+
+function post ({ mailbox, route }: InboundOwner, input: unknown, bytes: number): void {
+  mailbox.post({ callback: route.firstCallback, bytes, input })
 }
 
 /**
@@ -50,7 +65,10 @@ export function handleMessage (connection: InboundOwner, item: ConnectionItem): 
   item.callback = 'handleIn'
   const decoded = route.decode(item.input)
   switch (decoded.type) {
+    case 'ack':
+      return connection.calls.take(decoded)
     case 'leave':
+      if (route.hasProcedures) return connection.calls.take(decoded)
       // An unknown ref is ignored: the join may have failed meanwhile.
       return connection.scopes.refs.find(decoded.ref)?.cancel()
     case 'invalid':
@@ -59,6 +77,9 @@ export function handleMessage (connection: InboundOwner, item: ConnectionItem): 
       return route.calls.handleInvalid(item, connection.state, context)
     case 'request':
       begin(item, new Request(connection, decoded.header))
+      break
+    case 'call':
+      connection.calls.begin(item, decoded)
       break
     case 'message':
       break

@@ -10,16 +10,17 @@ import type { Position } from '../../wire/position.ts'
 import type { AnyHandler } from '../handler/handler.ts'
 import type { Decoded } from './decoded.ts'
 import type { Calls } from './dispatch.ts'
-import type { ReplyEncoder } from './requests/protocol.ts'
+import type { MessageGroup, ReplyEncoder } from './requests/protocol.ts'
 import type { AppendOptions } from '../handler/topic-context.ts'
 import type { RefTarget } from '../handler/ref.ts'
 import type { Followed, KeptTopic } from '../handler/topic.ts'
 import type { SystemMessage } from '../handler/events.ts'
+import type { TopicListener } from '../pubsub/listener.ts'
 
 /** What pub/sub needs from a subscribed connection. `Connection` documents each method. */
 export interface TopicMember {
   readonly id: string
-  readonly route: RouteContext
+  readonly route: MessageGroup
   postInfo (info: unknown, topic?: string): boolean
   broadcast (message: PreparedMessage, topic: string): void
   notify (message: SystemMessage): boolean
@@ -53,6 +54,8 @@ export interface Topics extends RefTarget {
   /** Throws if the connection already has `max` subscriptions. */
   subscribe (topic: string, connection: TopicMember, max: number): void
   unsubscribe (topic: string, connection: TopicMember): void
+  listen (topic: string, listener: TopicListener<never>): void
+  unlisten (topic: string, listener: TopicListener<never>): void
   /** `tag` is the `$topic` of the cursor's messages, if it belongs to a join. */
   follow (topic: KeptTopic, connection: TopicMember, tag?: string): Cursor
   /** Stores and broadcasts a message. Rejects if the broker does not confirm it in time. */
@@ -100,7 +103,7 @@ export interface QuestionCodec {
 }
 
 /** The data that all connections of a route share. */
-export interface RouteContext {
+export interface RouteContext extends MessageGroup {
   readonly url: string
   /** The Fastify instance of the route. */
   readonly server: FastifyInstance
@@ -123,20 +126,12 @@ export interface RouteContext {
   readonly encode: (message: unknown) => OutgoingFrame
   /** Like `encode`, but adds the `$topic` of a topic. Undefined unless the route has joins. */
   readonly encodeForTopic: ((message: unknown, topic: string) => OutgoingFrame) | undefined
-  /** Undefined unless the route has `replies` or `joins`. */
+  readonly hasProcedures: boolean
+  /** Undefined unless the route has `replies`, `joins` or procedures. */
   readonly replies: ReplyEncoder | undefined
   readonly questions: QuestionCodec
   /** Encodes a message once, for a broadcast to many connections. */
   readonly prepare: (message: unknown, topic: string) => PreparedMessage
-  /**
-   * Like `prepare`, for a message that gets one extra field. Returns a function that accepts the
-   * field's value. Undefined if the route has no `send` schema.
-   */
-  readonly prepareWith:
-    ((message: unknown, field: string) => (value?: string, tag?: string) => PreparedMessage) |
-    undefined
-  /** Identifies the `send` schema. Equal schemas have the same hash in every process. */
-  readonly schemaHash: () => string
   /** Validates an info from another node and returns the value to post. Throws if it is invalid. */
   readonly checkInfo: ((info: unknown) => unknown) | undefined
   readonly topics: Topics

@@ -1,5 +1,6 @@
 import type { MessageCalls } from '../connection/dispatch.ts'
 import type { AnyHandler } from '../handler/handler.ts'
+import type { CallMessage } from '../handler/procedures.ts'
 import { stop } from '../handler/result.ts'
 import type { InvalidMessage } from '../lifecycle.ts'
 import { readCallbackKey } from './union.ts'
@@ -24,7 +25,9 @@ export function buildMessageCalls (options: CallbackOptions): MessageCalls {
   const dispatch = buildDispatch(handler, unhandled)
   return {
     guard: ({ input }, state, ws) => handler.guard?.(input as never, state, ws),
-    handleIn: ({ input }, state, ws) => dispatch(input, state, ws),
+    handleIn: ({ input, request }, state, ws) => request?.run === undefined
+      ? dispatch(input, state, ws)
+      : request.run((input as CallMessage).input, state),
     // Without `handleInvalid`, a request just gets its 400, and anything else closes.
     handleInvalid ({ input, request }, state, ws) {
       const problem = input as InvalidMessage

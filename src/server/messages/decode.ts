@@ -24,6 +24,15 @@ export function buildDecode (codec: AnyCodec, parse: Parse | undefined): Decode 
   return (frame) => decodeFrame(frame as string | Buffer, codec as Decoder, parse)
 }
 
+/** For procedures beside a `handleIn` without a schema, which gets all frames that are no calls. */
+export function passInvalidAsRaw (decode: Decode): Decode {
+  return (input) => {
+    const decoded = decode(input)
+    if (decoded.type !== 'invalid' || decoded.header !== undefined) return decoded
+    return { type: 'message', message: decoded.problem.frame }
+  }
+}
+
 /**
  * Builds the decoding for a codec with `decodeAll`. Its valid frames enter the mailbox already
  * split into parts. A whole frame is one that could not be split: decoding it again reveals why.

@@ -9,7 +9,7 @@ import { PreparedMessage } from '../transport/prepared-message.ts'
 import { buildMessageCalls } from '../messages/callbacks.ts'
 import { buildCheck, type Check } from '../messages/check.ts'
 import type { MessageCompilers } from '../messages/compilers.ts'
-import { buildDecode } from '../messages/decode.ts'
+import { buildDecode, passInvalidAsRaw } from '../messages/decode.ts'
 import { limitDepth, type DepthLimit } from '../messages/depth.ts'
 import { buildEncode, buildEncodeWith, type EncodeOptions } from '../messages/encode.ts'
 import { findUnhandled } from '../messages/handled.ts'
@@ -25,7 +25,7 @@ import { logExceptions } from '../messages/validator-log.ts'
 import { isCodec, type AnyCodec, type TextCodec } from '../../wire/codec.ts'
 import type { PluginContext, MountedRoute } from './route.ts'
 import type { CompilerOptions } from './compiler-options.ts'
-import { buildRequests, checkRequestKinds } from './route-requests.ts'
+import { addProcedures, buildRequests, checkMapError, checkRequestKinds } from './route-requests.ts'
 import { compileSchema, readSchemas, type RouteSchemas } from './route-schemas.ts'
 import { buildMessageCompilers } from './schema-compilers.ts'
 
@@ -58,43 +58,66 @@ export function buildRouteContexts (
 function buildFor (
   route: MountedRoute, plugin: PluginContext, compilerOptions: CompilerOptions
 ): (codec: AnyCodec | undefined) => RouteContext {
-  const { name, instance, declared } = route
+  const { name, instance, declared, procedures } = route
   const handler = declared.websocketHandler as AnyHandler
   const schemas = readSchemas(declared, name)
-  const { receive, send } = schemas
+  const { send } = schemas
   const compilers = buildMessageCompilers(instance, declared, compilerOptions)
   const checks = buildChecks(schemas, compilers, route)
   const { check, checkInfo } = checks
-  const unhandled = findUnhandled(handler, receive)
-  if (unhandled !== undefined) throw new FST_WEBSOCK_UNHANDLED(name, unhandled)
-  const kinds = checkRequestKinds(handler, schemas, name)
+  const kinds = checkHandler(route, schemas)
   const shared = buildShared(route, plugin)
-  for (const kind of schemas.kinds ?? []) shared.telemetry.requests.declare(kind.name, kind.isJoin)
-  const schemaHash = buildSchemaHash(instance, send, compilers.isJsonSchema(send ?? {}))
+  const meter = shared.telemetry.requests
+  for (const kind of schemas.kinds ?? []) meter.declare(kind.name, kind.isJoin)
+  for (const [path, { kind }] of procedures ?? []) meter.declare(path, kind === 'join', true)
+  const hashOf = (schema: object | undefined): () => string =>
+    buildSchemaHash(instance, schema, compilers.isJsonSchema(schema ?? {}))
+  const schemaHash = hashOf(send)
+  const messages = buildMessageCalls({
+    handler,
+    unhandled: (ws) => warnOnce(shared, () => ws.log, 'message'),
+    refused: (kind, ws) => shared.telemetry.messageRefused(kind, ws)
+  })
   return (own) => {
     const json = own === undefined
     const codec = own ?? buildJsonCodecOf(instance)
-    const decoder = limitDepth(codec, json, depthLimitOf(route, (send ?? kinds) !== undefined))
+    const encodesMessages = (send ?? kinds ?? procedures) !== undefined
+    const decoder = limitDepth(codec, json, depthLimitOf(route, encodesMessages))
     const encoding = { codec, json, compilers }
-    const requests = kinds && check && buildRequests(kinds, check, encoding, name)
-    const messages = buildMessageCalls({
-      handler,
-      unhandled: (ws) => warnOnce(shared, () => ws.log, 'message'),
-      refused: (kind, ws) => shared.telemetry.messageRefused(kind, ws)
-    })
+    const rest = kinds !== undefined && check !== undefined
+      ? buildRequests(kinds, check, encoding, name)
+      : { parse: check && buildParse(check), replies: undefined }
+    const { parse, replies } = procedures === undefined
+      ? rest
+      : addProcedures(procedures, rest, { ...encoding, hashOf, log: () => instance.log }, name)
+    const decode = buildDecode(decoder, parse)
+    const takesRaw =
+      procedures !== undefined && check === undefined && handler.handleIn !== undefined
     return {
       ...shared,
-      ...buildSending({ ...encoding, schema: send }, checks, kinds, name),
+      ...buildSending({ ...encoding, schema: send }, checks, kinds, route),
       split: buildSplit(decoder),
-      decode: buildDecode(decoder, requests?.parse ?? (check && buildParse(check))),
-      replies: requests?.replies,
+      decode: takesRaw ? passInvalidAsRaw(decode) : decode,
+      hasProcedures: procedures !== undefined,
+      replies,
       schemaHash,
       checkInfo,
       calls: buildCalls(handler, messages, (ws) => warnOnce(shared, () => ws.log, 'info')),
-      hasBatchingCodec: check !== undefined && codec.decodeAll !== undefined,
+      hasBatchingCodec: parse !== undefined && codec.decodeAll !== undefined,
       answersTextPing: json || codec.opcode === 'binary'
     }
   }
+}
+
+/** Checks that the handler fits its schemas. Returns the kinds of its `replies` and `joins`. */
+function checkHandler (
+  { name, declared, procedures }: MountedRoute, schemas: RouteSchemas
+): RequestKinds | undefined {
+  const handler = declared.websocketHandler as AnyHandler
+  const unhandled = findUnhandled(handler, schemas.receive, procedures !== undefined)
+  if (unhandled !== undefined) throw new FST_WEBSOCK_UNHANDLED(name, unhandled)
+  if (procedures !== undefined) checkMapError(handler, name)
+  return checkRequestKinds(handler, schemas, name)
 }
 
 function depthLimitOf ({ options }: MountedRoute, encodesMessages: boolean): DepthLimit {
@@ -154,13 +177,13 @@ function buildSending (
   options: EncodeOptions,
   checks: Checks,
   kinds: RequestKinds | undefined,
-  route: string
+  { name, procedures }: MountedRoute
 ): Pick<RouteContext, 'encode' | 'encodeForTopic' | 'questions' | 'prepare' | 'prepareWith'> {
   const { schema, json } = options
-  const plain = compileSchema(route, 'send', schema, () => buildEncode(options))
-  const { encode, encodeWith, encodeForTopic } = kinds === undefined
+  const plain = compileSchema(name, 'send', schema, () => buildEncode(options))
+  const { encode, encodeWith, encodeForTopic } = (kinds ?? procedures) === undefined
     ? { encode: plain, encodeWith: buildEncodeWith(plain, options), encodeForTopic: undefined }
-    : buildOutgoing(plain, options, kinds.hasJoins)
+    : buildOutgoing(plain, options, kinds?.hasJoins === true, procedures !== undefined)
   const encodeBroadcast = encodeForTopic ?? encode
   return {
     encode,
@@ -193,7 +216,7 @@ function buildSchemaHash (
 }
 
 /** The JSON codec, with the instance's options against prototype poisoning. */
-function buildJsonCodecOf ({ initialConfig }: FastifyInstance): TextCodec {
+export function buildJsonCodecOf ({ initialConfig }: FastifyInstance): TextCodec {
   return buildJsonCodec({
     protoAction: initialConfig.onProtoPoisoning ?? 'error',
     constructorAction: initialConfig.onConstructorPoisoning ?? 'error'

@@ -187,9 +187,12 @@ export class SendQueue implements BatchWriter, TickTask {
     }
   }
 
-  /** Sends a message only if the buffer is at most half full. Returns whether it did. */
+  /** Whether the buffer is at most half full. Otherwise a sender that can wait awaits `drained`. */
+  get isReady (): boolean { return this.#open && this.#backlog === undefined && this.#isHalfEmpty }
+
+  /** Sends a message only if the queue is ready. Returns whether it did. */
   offer (message: PreparedMessage): boolean {
-    const isReady = this.#open && this.#backlog === undefined && this.#isHalfEmpty
+    const { isReady } = this
     if (isReady) this.#addPrepared(message.frame(this.deflate))
     return isReady
   }

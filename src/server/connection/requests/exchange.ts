@@ -4,13 +4,13 @@ import { writeLog, type Log } from '../../log.ts'
 import type { RequestStartMessage } from '../../telemetry/channels.ts'
 import type { RequestOutcome } from '../../telemetry/request-meter.ts'
 import type { ConnectionCore } from '../core.ts'
-import { describeFailure, type Failure } from './problem.ts'
+import { describeFailure, genericProblem, type Failure } from './problem.ts'
 import type { ErrorEncoder, RequestHeader } from './protocol.ts'
 
 export interface ExchangeOwner extends ConnectionCore {
   readonly getLog: Log
   closeSlowPeer (bufferedBytes: number): void
-  report (error: unknown, callback: string): void
+  report (error: unknown, callback: string, procedure?: string): void
   reportAndFail (error: unknown, by: string): void
 }
 
@@ -46,28 +46,56 @@ export class Exchange {
   }
 
   /** Applies `mapError`, and decides what the client and the log learn. Never throws. */
-  describe (error: unknown): Failure {
-    return describeFailure(error, this.#connection.route.handler)
+  describe (error: unknown, bypassesMapError = false): Failure {
+    return describeFailure(error, bypassesMapError ? {} : this.#connection.route.handler)
   }
 
   /** Logs and counts the errors of a failure that is the server's fault. */
   report ({ errors }: Failure, callback: string): void {
-    for (const error of errors) this.#connection.report(error, callback)
+    for (const error of errors) this.#connection.report(error, callback, this.#procedure)
   }
 
-  /** Replies with an error, unless there has been a reply. Never throws. */
-  sendError (problem: ReplyProblem, error?: unknown): void {
+  /**
+   * Replies with an error, unless there has been a reply. Never throws. `error` is what was thrown,
+   * and `mapped` is what `mapError` has made of it.
+   */
+  sendError (problem: ReplyProblem, error?: unknown, mapped = error): void {
     if (this.#isAnswered) return
-    const { kind, ref } = this.header
-    const { statusCode, code } = problem
-    const fields = { kind, statusCode, code }
+    const encoded = this.#encodeFailure('error', problem, mapped)
+    if (encoded === undefined) return
+    const { statusCode, code } = encoded.problem
+    const fields = { kind: this.header.kind, statusCode, code }
     writeLog(this.#connection.getLog, 'debug', fields, 'a websocket request failed')
+    this.#send(encoded.frame, { statusCode, code, error })
+  }
+
+  /** Notifies the client that a join has failed after its reply. Never throws. */
+  sendEnded (problem: ReplyProblem, error: unknown): void {
+    const encoded = this.#encodeFailure('ended', problem, error)
+    if (encoded !== undefined) sendOrClose(this.#connection, encoded.frame)
+  }
+
+  /** Returns undefined if it has closed the connection instead. */
+  #encodeFailure (
+    type: keyof ErrorEncoder, problem: ReplyProblem, error: unknown
+  ): { readonly frame: OutgoingFrame, readonly problem: ReplyProblem } | undefined {
     try {
-      this.#send(this.#encoder.error(ref, problem), { statusCode, code, error })
+      return { frame: this.#encoder[type](this.header.ref, problem, error), problem }
     } catch (cause) {
+      if (this.#procedure !== undefined && problem.statusCode !== 500) {
+        // Data that violates its schema turns the error into a 500, so the client's types stay true.
+        this.#connection.report(cause, 'procedure', this.#procedure)
+        return this.#encodeFailure(type, genericProblem(500), undefined)
+      }
       // The codec cannot encode even an error, so closing is the only way to notify the client.
       this.#connection.reportAndFail(cause, 'handleIn')
+      return undefined
     }
+  }
+
+  /** The path of the procedure, if this is a call. */
+  get #procedure (): string | undefined {
+    return this.header.procedureKind === undefined ? undefined : this.header.kind
   }
 
   /** Applies to a late reply the backpressure that the mailbox applies to results. */
@@ -79,7 +107,8 @@ export class Exchange {
   #send (frame: OutgoingFrame, outcome: RequestOutcome): void {
     const { telemetry, transport: { queue } } = this.#connection
     this.#isAnswered = true
-    if (this.header.isJoin) sendOrClose(this.#connection, frame)
+    const { isJoin, procedureKind } = this.header
+    if (isJoin || procedureKind === 'stream') sendOrClose(this.#connection, frame)
     else queue.sendResult(frame)
     // A closed queue has discarded the reply, so the request will be counted as unanswered.
     if (queue.open) telemetry.requests.ended(this.#metered, outcome)

@@ -55,7 +55,7 @@ export class Scopes implements SubscriptionCount {
   commit (scope: Scope): void {
     this.detach(scope)
     if (scope.isJoin || scope.isEmpty) return
-    for (const held of scope.holdings) held.passTo(this.own)
+    for (const held of scope.holdings) held.passTo?.(this.own)
   }
 
   /** Ends a failed request or join, and removes whatever no other scope holds. */

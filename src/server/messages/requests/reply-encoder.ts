@@ -9,7 +9,6 @@ import { buildCheck, Mismatch } from '../check.ts'
 import { buildEncode, type EncodeOptions } from '../encode.ts'
 import { buildStrip } from '../strip.ts'
 import { TypeToken } from '../typed.ts'
-import { pathOf, type RequestKind } from './kinds.ts'
 
 type Options = Omit<EncodeOptions, 'schema'>
 
@@ -28,12 +27,12 @@ export function buildReplyEncoder (
   }
 }
 
-/** Compiles the reply schema of one kind. Its function throws FST_WEBSOCK_UNSENDABLE. */
-export function buildEncodeResult (kind: RequestKind, options: Options): EncodeResult {
+/** Compiles a reply schema. Its function throws FST_WEBSOCK_UNSENDABLE, which mentions `name`. */
+export function buildEncodeResult (schema: object, name: string, options: Options): EncodeResult {
   const encodeAsIs = buildEncode({ ...options, schema: new TypeToken() })
   const encodeValue = options.json
-    ? buildEncodeJson(kind.schema, options)
-    : buildEncodeWithCodec(kind.schema, options, encodeAsIs)
+    ? buildEncodeJson(schema, options)
+    : buildEncodeWithCodec(schema, options, encodeAsIs)
   let allowsNoValue: boolean | undefined
   return (ref, value, joined) => {
     try {
@@ -43,13 +42,12 @@ export function buildEncodeResult (kind: RequestKind, options: Options): EncodeR
       }
       if (value !== undefined) return encodeValue(ref, value, joined)
       // Compiled on first use: a schema that is only serialized need not suit the validator.
-      allowsNoValue ??= acceptsNull(kind.schema, options)
+      allowsNoValue ??= acceptsNull(schema, options)
       if (allowsNoValue) return encodeAsIs({ $reply: ref, ...joined, result: null })
       throw new TypeError('it has no value, and its schema does not allow null')
     } catch (error) {
       const cause = error instanceof FST_WEBSOCK_UNSENDABLE ? error.cause ?? error : error
-      const text = `the reply for \`${pathOf(kind)}\`: ${messageOf(cause)}`
-      throw Object.assign(new FST_WEBSOCK_UNSENDABLE(text), { cause })
+      throw Object.assign(new FST_WEBSOCK_UNSENDABLE(`${name}: ${messageOf(cause)}`), { cause })
     }
   }
 }
@@ -67,7 +65,7 @@ function buildEncodeJson (schema: object, options: Options): EncodeResult {
 const PLAIN_REF = /^[\w.:-]*$/
 
 /** Most refs need no escaping, and quoting them is faster than `JSON.stringify`. */
-function refToJson (ref: RequestRef): string {
+export function refToJson (ref: RequestRef): string {
   return typeof ref === 'string' && PLAIN_REF.test(ref) ? `"${ref}"` : JSON.stringify(ref)
 }
 

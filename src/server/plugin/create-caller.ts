@@ -1,0 +1,94 @@
+import type { FastifyBaseLogger, FastifyInstance, RouteOptions } from 'fastify'
+import { createProxy } from '../../wire/api-proxy.ts'
+import type { Signature } from '../../wire/procedure.ts'
+import { FST_WEBSOCK_INVALID_CALLER } from '../errors.ts'
+import { getOrAdd } from '../maps.ts'
+import { compileProcedure } from '../procedures/compile.ts'
+import type { CompiledProcedure } from '../procedures/compiled.ts'
+import { findProcedure, type Declared } from '../procedures/define.ts'
+import { DirectCall, type DirectCallOptions } from '../procedures/direct-call.ts'
+import { buildJsonCodecOf } from './compile-route.ts'
+import { findInternals, type Internals } from './plugin.ts'
+import { compileProcedureSchema } from './route-requests.ts'
+import { buildMessageCompilers } from './schema-compilers.ts'
+
+type CallerMethod<S extends Signature> = {
+  (input: S['input'], options?: DirectCallOptions):
+  S['kind'] extends 'stream' ? AsyncIterableIterator<S['message']> : Promise<S['output']>
+  /** Exists only in the types. */
+  readonly '~signature': S
+}
+
+interface IsJoin { readonly '~signature': { readonly kind: 'join' } }
+
+/** The queries, mutations and streams of some procedures, with the types that a client has. */
+export type Caller<P> = {
+  readonly [Name in keyof P as P[Name] extends IsJoin ? never : Name]:
+  P[Name] extends { readonly '~signature': infer S extends Signature }
+    ? CallerMethod<S>
+    : Caller<P[Name]>
+}
+
+/** A union of functions, each of which accepts the state that one procedure needs. */
+type StateTakers<P> = P extends { readonly '~state': infer Taker }
+  ? Exclude<Taker, undefined>
+  : { [Name in keyof P]: StateTakers<P[Name]> }[keyof P]
+
+/** The options of `createCaller`. `state` is required if a procedure declares a `State`. */
+export type CallerOptions<P> = {
+  /** Supplies the schema compilers and `call.server`. It must have registered the plugin. */
+  readonly server: FastifyInstance
+  /** The value of `call.log`, such as `request.log`. Default: `server.log`. */
+  readonly log?: FastifyBaseLogger
+} & ([StateTakers<P>] extends [never] ? { readonly state?: unknown }
+  : [StateTakers<P>] extends [(state: infer State) => unknown] ? { readonly state: State } : never)
+
+type CompiledByPath = Map<string, CompiledProcedure>
+
+/** So that a caller for each HTTP request compiles nothing. */
+const compiledByServer = new WeakMap<FastifyInstance, WeakMap<Declared, CompiledByPath>>()
+
+/**
+ * Calls procedures without a socket, with the same validation, middleware, output and cleanups.
+ * No route is involved, so there is no `init`, `guard` or `mapError`.
+ *
+ * @example
+ * const caller = createCaller(procedures, { server: app, state: { user } })
+ * const cards = await caller.cards.search({ boardId, query })
+ */
+export function createCaller<P extends object> (
+  procedures: P, options: NoInfer<CallerOptions<P>>
+): Caller<P> {
+  const { server, state, log } = (options ?? {}) as Partial<CallerOptions<{}>>
+  const internals = server?.server === undefined ? undefined : findInternals(server)
+  if (server === undefined || internals === undefined) {
+    const text = '`server` must be a Fastify instance after `await app.register(websock)`'
+    throw new FST_WEBSOCK_INVALID_CALLER(text)
+  }
+  const owner = { server, log: log ?? server.log, topics: internals.topics, state }
+  return createProxy((path) => ({ path }), ({ path }, input, given?: DirectCallOptions) => {
+    const declared = findProcedure(procedures, path)
+    if (declared === undefined || declared.kind === 'join') {
+      throw new FST_WEBSOCK_INVALID_CALLER(`\`${path}\` is not a query, a mutation or a stream`)
+    }
+    const call = new DirectCall(compileOnce(server, internals, path, declared), owner, given ?? {})
+    return declared.kind === 'stream' ? call.stream(input) : call.request(input)
+  }) as Caller<P>
+}
+
+function compileOnce (
+  server: FastifyInstance, { onRoute }: Internals, path: string, declared: Declared
+): CompiledProcedure {
+  const byDeclared = compiledByServer.get(server) ?? new WeakMap<Declared, CompiledByPath>()
+  const byPath = byDeclared.get(declared) ?? new Map<string, CompiledProcedure>()
+  compiledByServer.set(server, byDeclared.set(declared, byPath))
+  return getOrAdd(byPath, path, () => compileProcedure(path, declared, {
+    codec: buildJsonCodecOf(server),
+    json: true,
+    compilers: buildMessageCompilers(server, { url: '' } as RouteOptions, onRoute.compilerOptions),
+    log: () => server.log,
+    // Only joins need the hash of a schema.
+    hashOf: () => () => '',
+    compile: (part, schema, build) => compileProcedureSchema('createCaller', part, schema, build)
+  }))
+}

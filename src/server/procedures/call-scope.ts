@@ -1,0 +1,115 @@
+import { setMaxListeners } from 'node:events'
+import { Scope } from '../connection/requests/scope.ts'
+import { FST_WEBSOCK_INVALID_CALL } from '../errors.ts'
+import { isThenable } from '../foreign-value.ts'
+import type { CompiledProcedure } from './compiled.ts'
+
+/**
+ * The scope of one call, on a connection or from `createCaller`. To what every scope holds it adds
+ * a signal, cleanups, and the promises that the reply must wait for. All are created on first use:
+ * a signal alone would triple the cost of a query.
+ *
+ * A call *ends* when its holdings are released, and *settles* when its handler has returned or
+ * thrown, will never run, or was abandoned. The cleanups run when both have happened.
+ */
+export abstract class CallScope extends Scope {
+  readonly procedure: CompiledProcedure
+  /** The argument of `call.setState`. */
+  protected nextState: unknown
+  #reason: unknown
+  #isSettled = false
+  #controller: AbortController | undefined
+  #cleanups: Array<() => unknown> | undefined
+  #isCleaningUp = false
+  /** None of them rejects. */
+  #waits: Array<Promise<unknown>> | undefined
+
+  constructor (procedure: CompiledProcedure) {
+    super()
+    this.procedure = procedure
+  }
+
+  /** Why it has ended. Undefined before its end, and after a success. */
+  get reason (): unknown { return this.#reason }
+
+  get signal (): AbortSignal {
+    if (this.#controller === undefined) {
+      this.#controller = new AbortController()
+      // A handler may add a listener per operation, so many listeners do not indicate a leak.
+      setMaxListeners(0, this.#controller.signal)
+      if (this.#reason !== undefined) this.#controller.abort(this.#reason)
+    }
+    return this.#controller.signal
+  }
+
+  defer (cleanup: () => unknown): void {
+    this.#cleanups ??= []
+    this.#cleanups.push(cleanup)
+    this.#cleanUpIfDue()
+  }
+
+  setState (state: unknown): void {
+    if (this.#isSettled) throw new FST_WEBSOCK_INVALID_CALL('setState', 'while the handler runs')
+    this.nextState = state
+  }
+
+  // ── what the reply waits for
+
+  get hasWaits (): boolean { return this.#waits !== undefined }
+
+  /** Makes the reply wait until a promise has settled. This also handles its rejection. */
+  delayReply (promise: Promise<unknown>): void {
+    const settled = promise.catch(() => {})
+    if (!this.#isSettled) (this.#waits ??= []).push(settled)
+  }
+
+  async awaitWaits (): Promise<void> {
+    while (this.#waits !== undefined) {
+      const waits = this.#waits
+      this.#waits = undefined
+      await Promise.all(waits)
+    }
+  }
+
+  // ── ending and settling
+
+  /** Ends the call. With a reason, its signal is aborted. Only the first call has an effect. */
+  override end (reason?: unknown): void {
+    if (this.hasEnded) return
+    this.#reason = reason
+    super.end()
+    const controller = this.#controller
+    if (controller !== undefined && reason !== undefined) this.enter(() => controller.abort(reason))
+    this.#cleanUpIfDue()
+  }
+
+  protected settle (): void {
+    this.#isSettled = true
+    this.#cleanUpIfDue()
+  }
+
+  /** Runs application code in the async context in which the call's handler has run. */
+  protected abstract enter<Result> (run: () => Result): Result
+  /** Calls `run`, which never rejects, as soon as the cleanups may start. */
+  protected abstract scheduleCleanups (run: () => Promise<void>): void
+  protected abstract reportCleanup (error: unknown): void
+
+  #cleanUpIfDue (): void {
+    if (!this.hasEnded || !this.#isSettled || this.#isCleaningUp || !this.#cleanups?.length) return
+    this.#isCleaningUp = true
+    this.scheduleCleanups(() => this.enter(() => this.#runCleanups()))
+  }
+
+  /** Runs them in reverse order, synchronously as long as they are. */
+  async #runCleanups (): Promise<void> {
+    for (let next = this.#cleanups?.pop(); next !== undefined; next = this.#cleanups?.pop()) {
+      try {
+        const running = next()
+        if (isThenable(running)) await running
+      } catch (error) {
+        this.reportCleanup(error)
+      }
+    }
+    this.#isCleaningUp = false
+  }
+}

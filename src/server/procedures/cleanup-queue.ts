@@ -1,0 +1,68 @@
+import { FST_WEBSOCK_CALLBACK_TIMEOUT } from '../errors.ts'
+import { withTimeout } from '../with-timeout.ts'
+import type { CallsOwner } from './owner.ts'
+
+/** The cleanups of one call. */
+export interface Cleanup {
+  readonly isSerial: boolean
+  /** True for a join that a disconnect has ended. Queued mutations may still rely on its lock. */
+  readonly followsMailbox: boolean
+  /** Never rejects. */
+  readonly run: () => Promise<void>
+  readonly report: (error: unknown) => void
+}
+
+/**
+ * Decides when the cleanups of a connection's calls start. Those of a serial call never run beside
+ * a callback. `terminate` waits for all of them. Nothing waits longer than `terminateTimeoutMs`.
+ */
+export class CleanupQueue {
+  readonly #connection: CallsOwner
+  /** The cleanups that wait for the running callback. */
+  #afterCallback: Cleanup[] = []
+  /** The cleanups that wait for all queued messages. */
+  #afterMailbox: Cleanup[] = []
+  /** Resolves when the running cleanups of serial calls have finished. */
+  #running: Promise<void> | undefined
+
+  constructor (connection: CallsOwner) {
+    this.#connection = connection
+  }
+
+  add (cleanup: Cleanup): void {
+    const { callbackRuns, mailbox } = this.#connection
+    const { isSerial, followsMailbox } = cleanup
+    if (isSerial && followsMailbox && (callbackRuns || mailbox.length > 0)) {
+      this.#afterMailbox.push(cleanup)
+    } else if (isSerial && callbackRuns) this.#afterCallback.push(cleanup)
+    // Not inside the code that has ended the call, such as `app.websock.revoke`.
+    else this.#watch(cleanup, Promise.resolve().then(cleanup.run))
+  }
+
+  /**
+   * Starts the cleanups that are due between two callbacks, and returns what the next one must wait
+   * for. `isLast` is true if no message is left.
+   */
+  start (isLast: boolean): Promise<void> | undefined {
+    // A cleanup can end other calls, and so add to these lists.
+    while (this.#afterCallback.length > 0 || (isLast && this.#afterMailbox.length > 0)) {
+      const due = isLast ? [...this.#afterCallback, ...this.#afterMailbox] : this.#afterCallback
+      this.#afterCallback = []
+      if (isLast) this.#afterMailbox = []
+      for (const cleanup of due) this.#watch(cleanup, cleanup.run())
+    }
+    return this.#running
+  }
+
+  #watch ({ isSerial, report }: Cleanup, running: Promise<void>): void {
+    const ms = this.#connection.limits.terminateTimeoutMs
+    const limited = withTimeout(ms, running)
+      .catch(() => report(new FST_WEBSOCK_CALLBACK_TIMEOUT('a cleanup of call.defer', ms, '')))
+    this.#connection.tasks.delayTerminate(limited)
+    if (!isSerial) return
+    const all = Promise.all([this.#running, limited]).then(() => {
+      if (this.#running === all) this.#running = undefined
+    })
+    this.#running = all
+  }
+}

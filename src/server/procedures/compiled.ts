@@ -1,0 +1,39 @@
+import type { OutgoingFrame } from '../../wire/frame.ts'
+import type { JoinFields } from '../../wire/join.ts'
+import type { ProcedureKind } from '../../wire/procedure.ts'
+import type { RequestRef } from '../../wire/reply.ts'
+import type { ErrorEncoder, MessageGroup } from '../connection/requests/protocol.ts'
+import type { ThrottledLogger } from '../throttled-logger.ts'
+
+/** A middleware or a handler. */
+export type Step = (input: unknown, call: unknown) => unknown
+
+/** Encodes the frames of one procedure. A value that violates its schema throws. */
+export interface CallEncoder extends ErrorEncoder {
+  /** `{ $reply, result }`. */
+  result (ref: RequestRef, value: unknown, joined?: JoinFields): OutgoingFrame
+  /** `{ $to, $message }`. */
+  message (ref: RequestRef, message: unknown): OutgoingFrame
+  /** Encodes a frame that contains no application data. */
+  control (frame: object): OutgoingFrame
+}
+
+/** One procedure of one route, with its schemas compiled for one codec. */
+export interface CompiledProcedure {
+  readonly path: string
+  readonly kind: ProcedureKind
+  readonly middleware: readonly Step[]
+  readonly handler: Step
+  /** Whether later messages are handled while it runs. */
+  readonly isConcurrent: boolean
+  readonly stallTimeoutMs: number
+  /** For log entries that a client could cause at will. */
+  readonly logger: ThrottledLogger
+  /** False for JSON Schema, in which a date is a string. */
+  readonly acceptsDates: boolean
+  /** Returns the input for the handler, or a `Mismatch`. */
+  readonly checkInput: (input: unknown) => unknown
+  readonly encoder: CallEncoder
+  /** Encodes each broadcast once, for all joins of this procedure. */
+  readonly group: MessageGroup
+}

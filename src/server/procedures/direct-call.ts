@@ -1,0 +1,175 @@
+import { randomUUID } from 'node:crypto'
+import type { FastifyBaseLogger, FastifyInstance } from 'fastify'
+import { markDates, reviveDates } from '../../wire/dates.ts'
+import type { OutgoingFrame } from '../../wire/frame.ts'
+import type { Position } from '../../wire/position.ts'
+import { ReplyError, type ReplyProblem } from '../../wire/reply.ts'
+import { logCallbackFailure } from '../connection/log.ts'
+import { checkAppendable } from '../connection/membership.ts'
+import type { Topics } from '../connection/ports.ts'
+import { toReplyError } from '../connection/requests/problem.ts'
+import { FST_WEBSOCK_CANCELLED } from '../errors.ts'
+import { ignoreRejection } from '../foreign-value.ts'
+import type { AppendOptions } from '../handler/topic-context.ts'
+import type { KeptTopic } from '../handler/topic.ts'
+import { Mismatch } from '../messages/check.ts'
+import { CallScope } from './call-scope.ts'
+import type { CompiledProcedure } from './compiled.ts'
+import { DeclaredError, type CallSource } from './context.ts'
+import { problemOfInput } from './parse.ts'
+import { runSteps, toAsyncIterable } from './steps.ts'
+import { RESOLVED } from './subscriber.ts'
+
+/** The options of one call from `createCaller`. */
+export interface DirectCallOptions {
+  /** Aborts `call.signal`. */
+  readonly signal?: AbortSignal | undefined
+  /** The value of `call.ref`. Default: a random one. */
+  readonly ref?: string | undefined
+}
+
+/** What the calls of one caller share, in place of a connection. */
+export interface DirectCallOwner {
+  readonly server: FastifyInstance
+  readonly log: FastifyBaseLogger
+  readonly topics: Pick<Topics, 'append'>
+  state: unknown
+}
+
+/**
+ * One call from `createCaller`. Values pass through JSON in both directions, so that they are what
+ * a client would send and get.
+ */
+export class DirectCall extends CallScope implements CallSource {
+  readonly ws = undefined
+  readonly joinMethods = undefined
+  readonly #owner: DirectCallOwner
+  readonly #givenSignal: AbortSignal | undefined
+  #key: string | undefined
+  #appends: Array<Promise<unknown>> | undefined
+  #runningCleanups: Promise<void> | undefined
+
+  constructor (procedure: CompiledProcedure, owner: DirectCallOwner, options: DirectCallOptions) {
+    super(procedure)
+    this.#owner = owner
+    this.#givenSignal = options.signal
+    this.#key = options.ref
+  }
+
+  /** Runs a query or a mutation. Settles after the cleanups. */
+  async request (input: unknown): Promise<unknown> {
+    try {
+      const value = await this.#run(input)
+      await this.#awaitAppends()
+      const { result } = decode(this.procedure.encoder.result(null, value).data)
+      if (this.nextState !== undefined) this.#owner.state = this.nextState
+      return result
+    } catch (error) {
+      throw this.#fail(error)
+    } finally {
+      await this.#close()
+    }
+  }
+
+  /** Runs a stream, which starts with the first `next`. */
+  stream (input: unknown): AsyncIterableIterator<unknown> {
+    const messages = this.#read(input)
+    const finish = messages.return.bind(messages)
+    // A generator would queue `return` behind a pending `next`, which the signal must interrupt.
+    messages.return = (value) => {
+      this.end(new FST_WEBSOCK_CANCELLED())
+      return finish(value)
+    }
+    return messages
+  }
+
+  async * #read (input: unknown): AsyncGenerator<unknown, void> {
+    try {
+      for await (const message of toAsyncIterable(await this.#run(input))) {
+        await this.#awaitAppends()
+        this.beforeStep()
+        yield decode(this.procedure.encoder.message(null, message).data).$message
+        this.beforeStep()
+      }
+      await this.#awaitAppends()
+    } catch (error) {
+      throw this.#fail(error)
+    } finally {
+      await this.#close()
+    }
+  }
+
+  #run (given: unknown): unknown {
+    const { acceptsDates, checkInput } = this.procedure
+    if (this.#givenSignal?.aborted === true) this.handleEvent()
+    else this.#givenSignal?.addEventListener('abort', this)
+    const frame = acceptsDates ? markDates({ input: given }, true) : { input: given }
+    const input = checkInput(decode(JSON.stringify(frame)).input)
+    if (input instanceof Mismatch) {
+      throw input.hasThrown ? input.cause : this.#toReplyError(problemOfInput(input))
+    }
+    return runSteps(this, input, this.#owner.state)
+  }
+
+  /** Listens to the `abort` event of the given signal. */
+  handleEvent (): void { this.end(this.#givenSignal?.reason) }
+
+  beforeStep (): void {
+    if (this.hasEnded) throw this.reason
+  }
+
+  /** Rejects if one has failed, even if the handler has not awaited it. */
+  async #awaitAppends (): Promise<void> {
+    while (this.#appends?.length) await Promise.all(this.#appends.splice(0))
+  }
+
+  /** A declared error becomes what a client would get. Any other stays, for Fastify to handle. */
+  #fail (error: unknown): unknown {
+    this.end(error ?? null)
+    if (!(error instanceof DeclaredError)) return error
+    const frame = this.procedure.encoder.error(null, toReplyError(error), error)
+    return this.#toReplyError(decode(frame.data).error as ReplyProblem)
+  }
+
+  #toReplyError (problem: ReplyProblem): ReplyError {
+    return Object.assign(new ReplyError(problem), { procedure: this.procedure.path })
+  }
+
+  #close (): Promise<void> | undefined {
+    this.#givenSignal?.removeEventListener('abort', this)
+    this.end()
+    this.settle()
+    return this.#runningCleanups
+  }
+
+  protected override enter<Result> (run: () => Result): Result { return run() }
+  protected override scheduleCleanups (run: () => Promise<void>): void {
+    this.#runningCleanups = run()
+  }
+
+  protected override reportCleanup (error: unknown): void {
+    logCallbackFailure(() => this.log, error, 'call.defer', this.procedure.path)
+  }
+
+  // ── the members of `call`
+
+  get key (): string { return (this.#key ??= randomUUID()) }
+  get server (): FastifyInstance { return this.#owner.server }
+  get log (): FastifyBaseLogger { return this.#owner.log }
+  revokeOn (): Promise<void> { return RESOLVED }
+
+  append (topic: KeptTopic, message: unknown, options?: AppendOptions): Promise<Position> {
+    checkAppendable(topic)
+    const appended = this.#owner.topics.append(topic, message, options?.id)
+    ignoreRejection(appended)
+    this.#appends ??= []
+    this.#appends.push(appended)
+    return appended
+  }
+}
+
+function decode (json: OutgoingFrame['data']): Record<string, unknown> {
+  const fields = JSON.parse(String(json)) as Record<string, unknown>
+  reviveDates(fields)
+  return fields
+}

@@ -1,0 +1,101 @@
+import type { ConnectionCore } from '../connection/core.ts'
+import type { Scope } from '../connection/requests/scope.ts'
+import type { Subscriptions } from '../connection/requests/subscriptions.ts'
+import { FST_WEBSOCK_MESSAGES_MISSED } from '../errors.ts'
+import type { PreparedMessage } from '../transport/prepared-message.ts'
+
+/** Each held message needs a few objects, so the limit must bound tiny messages too. */
+const MIN_BYTES_PER_MESSAGE = 64
+
+/** The topic of a broadcast, or the join of `call.send`. */
+export type Recipient = string | Scope
+
+/** The one count for `maxBufferedBytes`, which all `HeldMessages` of a connection share. */
+export interface HeldBytes {
+  heldBytes: number
+}
+
+interface Held {
+  readonly message: PreparedMessage
+  readonly to: Recipient
+  readonly bytes: number
+}
+
+/**
+ * Buffers the messages of one procedure that must follow the reply of a join. Two joins of one
+ * topic share each frame, so it is held while either has no reply.
+ */
+export class HeldMessages {
+  readonly #connection: ConnectionCore
+  readonly #subscriptions: Subscriptions
+  readonly #total: HeldBytes
+  /** The joins whose handler has started, and that have no reply yet. */
+  readonly #joining = new Set<Scope>()
+  /** The joins whose clean end waits for their reply, or for held messages. */
+  readonly #finishing = new Set<Scope>()
+  #held: Held[] = []
+  #isOverflowPending = false
+
+  constructor (connection: ConnectionCore, subscriptions: Subscriptions, total: HeldBytes) {
+    this.#connection = connection
+    this.#subscriptions = subscriptions
+    this.#total = total
+  }
+
+  /** True if no join is waiting for its reply. Nothing is held then. */
+  get isIdle (): boolean { return this.#joining.size === 0 }
+
+  awaitReply (join: Scope): void { this.#joining.add(join) }
+
+  /** Buffers a message. Returns false if the caller must send it now. */
+  hold (message: PreparedMessage, to: Recipient): boolean {
+    if (this.#blockersOf(to).length === 0) return false
+    const bytes = Math.max(message.frame(undefined).length, MIN_BYTES_PER_MESSAGE)
+    this.#held.push({ message, to, bytes })
+    this.#total.heldBytes += bytes
+    if (this.#total.heldBytes > this.#connection.limits.maxBufferedBytes) this.#overflow(to)
+    return true
+  }
+
+  /** Returns true if the clean end of a join must wait. Its `finish` is then called again. */
+  delaysEnd (join: Scope): boolean {
+    const mustWait = this.#joining.has(join) || this.#held.some(({ to }) => this.#isFor(join, to))
+    if (mustWait) this.#finishing.add(join)
+    return mustWait
+  }
+
+  /** Sends or discards what waited for a join, because that has got its reply or has ended. */
+  release (join: Scope): void {
+    this.#joining.delete(join)
+    const all = this.#held
+    this.#held = []
+    for (const held of all) {
+      const { to } = held
+      const isWanted = typeof to === 'string' ? this.#subscriptions.has(to) : !to.hasEnded
+      if (isWanted && this.#blockersOf(to).length > 0) this.#held.push(held)
+      else {
+        this.#total.heldBytes -= held.bytes
+        if (isWanted) this.#connection.transport.queue.broadcast(held.message)
+      }
+    }
+    for (const each of [...this.#finishing]) if (this.#finishing.delete(each)) each.finish()
+  }
+
+  #blockersOf (to: Recipient): Scope[] {
+    return [...this.#joining].filter((join) => this.#isFor(join, to))
+  }
+
+  #isFor (join: Scope, to: Recipient): boolean {
+    return typeof to === 'string' ? this.#subscriptions.find(join, to) !== undefined : to === join
+  }
+
+  /** Deferred, because ending a call runs abort listeners, which pub/sub must not call. */
+  #overflow (to: Recipient): void {
+    if (this.#isOverflowPending) return
+    this.#isOverflowPending = true
+    queueMicrotask(() => {
+      this.#isOverflowPending = false
+      for (const join of this.#blockersOf(to)) join.revoke(new FST_WEBSOCK_MESSAGES_MISSED())
+    })
+  }
+}

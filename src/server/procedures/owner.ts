@@ -1,0 +1,19 @@
+import type { FastifyInstance } from 'fastify'
+import type { AsyncContext } from '../async-context.ts'
+import type { Membership } from '../connection/membership.ts'
+import type { ExchangeOwner } from '../connection/requests/exchange.ts'
+import type { Scopes, ScopesOwner } from '../connection/requests/scopes.ts'
+import type { Tasks } from '../connection/tasks.ts'
+import type { AnyContext } from '../handler/context.ts'
+
+/** What the calls of procedures need from their connection. `Connection` documents each member. */
+export type CallsOwner = ExchangeOwner & ScopesOwner & Pick<AsyncContext, 'enter'> & {
+  state: unknown
+  readonly server: FastifyInstance
+  readonly context: AnyContext
+  readonly membership: Membership
+  readonly scopes: Scopes
+  readonly tasks: Tasks
+  readonly hasRunningTasks: boolean
+  refundMessage (bytes: number): void
+}

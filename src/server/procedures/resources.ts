@@ -1,0 +1,50 @@
+import type { ProcedureKind } from '../../wire/procedure.ts'
+import type { MessageGroup } from '../connection/requests/protocol.ts'
+import { getOrAdd } from '../maps.ts'
+import { CleanupQueue } from './cleanup-queue.ts'
+import type { HeldBytes } from './held-messages.ts'
+import { Listeners } from './listeners.ts'
+import type { CallsOwner } from './owner.ts'
+import { Slots } from './slots.ts'
+import { ProcedureSubscriber } from './subscriber.ts'
+
+/** The parts that the calls of one connection share. Each is created on first use. */
+export class CallResources implements HeldBytes {
+  readonly connection: CallsOwner
+  /** The size of the messages that wait for the reply of a join. */
+  heldBytes = 0
+  #subscribers: Map<MessageGroup, ProcedureSubscriber> | undefined
+  #listeners: Listeners | undefined
+  #cleanups: CleanupQueue | undefined
+  #streamSlots: Slots | undefined
+  #otherSlots: Slots | undefined
+
+  constructor (connection: CallsOwner) {
+    this.connection = connection
+  }
+
+  get subscribers (): ProcedureSubscriber[] { return [...this.#subscribers?.values() ?? []] }
+  get listeners (): Listeners {
+    return (this.#listeners ??= new Listeners(this.connection.route.topics))
+  }
+
+  get cleanups (): CleanupQueue { return (this.#cleanups ??= new CleanupQueue(this.connection)) }
+
+  /** See `CleanupQueue.start`. */
+  startCleanups (isLast: boolean): Promise<void> | undefined {
+    return this.#cleanups?.start(isLast)
+  }
+
+  subscriberOf (group: MessageGroup): ProcedureSubscriber {
+    const create = (): ProcedureSubscriber => new ProcedureSubscriber(this.connection, group, this)
+    return getOrAdd((this.#subscribers ??= new Map()), group, create)
+  }
+
+  /** Streams have slots of their own, so that open streams cannot starve queries. */
+  slotsOf (kind: ProcedureKind): Slots {
+    const max = this.connection.limits.maxConcurrentCalls
+    return kind === 'stream'
+      ? (this.#streamSlots ??= new Slots(max))
+      : (this.#otherSlots ??= new Slots(max))
+  }
+}
