@@ -3,6 +3,7 @@ import { websockMetrics } from 'fastify-websock/metrics'
 import { localEngine } from 'fastify-websock/local'
 import { natsEngine } from 'fastify-websock/nats'
 import { postgresEngine } from 'fastify-websock/postgres'
+import { useStatus } from 'fastify-websock/react'
 import { redisEngine } from 'fastify-websock/redis'
 import { connect, drive } from 'fastify-websock/testing'
 import { MemoryNetwork } from 'fastify-websock/testing/engines'
@@ -22,3 +23,5 @@ export const redis: Engine = redisEngine(1)
 export const client = connect(1, '/')
 // @ts-expect-error -- not a route
 export const driven = drive(1)
+// @ts-expect-error -- not a client
+export const status = useStatus(1)
