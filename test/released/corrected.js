@@ -112,6 +112,12 @@ module.exports = {
       reason: 'a second `keep` for one topic threw, which closed its connections until a restart'
     }
   },
+  'test/requests/validation.test.ts': {
+    'any other ref makes an ordinary invalid message': {
+      releases: ['0.5.0'],
+      reason: 'a string ref that was too long closed the connection, and ended the client for good'
+    }
+  },
   'test/testing/connect.test.ts': {
     'raw frames, pings both ways, long and fragmented messages': {
       releases: ['0.2.0'],

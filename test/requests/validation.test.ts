@@ -46,7 +46,7 @@ void t.test('an absent, null or empty ref gets a reply with $reply null', async 
 
 void t.test('any other ref makes an ordinary invalid message', async (t) => {
   const { server } = await startChat(t)
-  for (const ref of ['x'.repeat(65), 1.5, 2 ** 53, true, {}, ['a']]) {
+  for (const ref of [1.5, 2 ** 53, true, {}, ['a']]) {
     const peer = await connectPeer(t, server)
     peer.send({ event: 'say', text: 'hi', ref })
     t.equal((await peer.client.closed).code, 1008, JSON.stringify(ref))

@@ -117,6 +117,9 @@ export class DeferredSends {
     this.#rejected?.delete(topic)
   }
 
+  /** Sends the broadcasts of a topic without waiting for the result. */
+  flushTopic (topic: string): void { this.#flush((deferred) => deferred.topic === topic) }
+
   /** Makes the result wait until a promise has settled. This also handles its rejection. */
   delayResultUntil (promise: Promise<unknown>): void {
     this.resultDelay = Promise.allSettled([this.resultDelay, promise]).then(() => {})

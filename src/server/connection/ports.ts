@@ -85,7 +85,7 @@ export interface Topics extends RefTarget {
 }
 
 /** A mistake in a handler that `warnOnce` logs once per route. */
-export type Mistake = 'info' | 'message' | 'result' | 'tasks' | 'waiting'
+export type Mistake = 'info' | 'message' | 'result' | 'rollback' | 'tasks' | 'waiting'
 
 /** One decoded message of a frame. A batching codec can put several in one frame. */
 interface MessagePart {

@@ -111,13 +111,13 @@ function buildFor (
 
 /** Checks that the handler fits its schemas. Returns the kinds of its `replies` and `joins`. */
 function checkHandler (
-  { name, declared, procedures }: MountedRoute, schemas: RouteSchemas
+  { name, declared, instance, procedures }: MountedRoute, schemas: RouteSchemas
 ): RequestKinds | undefined {
   const handler = declared.websocketHandler as AnyHandler
   const unhandled = findUnhandled(handler, schemas.receive, procedures !== undefined)
   if (unhandled !== undefined) throw new FST_WEBSOCK_UNHANDLED(name, unhandled)
   if (procedures !== undefined) checkMapError(handler, name)
-  return checkRequestKinds(handler, schemas, name)
+  return checkRequestKinds(handler, schemas, name, () => instance.log)
 }
 
 function depthLimitOf ({ options }: MountedRoute, encodesMessages: boolean): DepthLimit {

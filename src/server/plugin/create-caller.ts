@@ -69,7 +69,8 @@ export function createCaller<P extends object> (
   return createProxy((path) => ({ path }), ({ path }, input, given?: DirectCallOptions) => {
     const declared = findProcedure(procedures, path)
     if (declared === undefined || declared.kind === 'join') {
-      throw new FST_WEBSOCK_INVALID_CALLER(`\`${path}\` is not a query, a mutation or a stream`)
+      // As for a call of any other method that an object lacks.
+      throw new TypeError(`\`${path}\` is not a query, a mutation or a stream`)
     }
     const call = new DirectCall(compileOnce(server, internals, path, declared), owner, given ?? {})
     return declared.kind === 'stream' ? call.stream(input) : call.request(input)

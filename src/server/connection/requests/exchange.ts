@@ -4,7 +4,7 @@ import { writeLog, type Log } from '../../log.ts'
 import type { RequestStartMessage } from '../../telemetry/channels.ts'
 import type { RequestOutcome } from '../../telemetry/request-meter.ts'
 import type { ConnectionCore } from '../core.ts'
-import { describeFailure, genericProblem, type Failure } from './problem.ts'
+import { applyPresenceLimit, describeFailure, genericProblem, type Failure } from './problem.ts'
 import type { ErrorEncoder, RequestHeader } from './protocol.ts'
 
 export interface ExchangeOwner extends ConnectionCore {
@@ -47,7 +47,8 @@ export class Exchange {
 
   /** Applies `mapError`, and decides what the client and the log learn. Never throws. */
   describe (error: unknown, bypassesMapError = false): Failure {
-    return describeFailure(error, bypassesMapError ? {} : this.#connection.route.handler)
+    const failure = describeFailure(error, bypassesMapError ? {} : this.#connection.route.handler)
+    return this.header.isJoin ? applyPresenceLimit(failure, error) : failure
   }
 
   /** Logs and counts the errors of a failure that is the server's fault. */

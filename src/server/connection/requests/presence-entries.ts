@@ -14,16 +14,21 @@ interface Tracked {
   readonly metaJson: string | undefined
   /** Increases with each call on the connection. */
   readonly version: number
+  /** True if it only changes the meta of an entry that joins hold, and so ends with them. */
+  isUpdate: boolean
 }
 
 /** A connection's presence entries. Of several holders, the newest one's meta is visible. */
 export class PresenceEntries extends Holdings<Tracked> {
   readonly #connection: PresenceEntriesOwner
+  /** The scope of the connection itself. */
+  readonly #own: Scope
   #version = 0
 
-  constructor (connection: PresenceEntriesOwner) {
+  constructor (connection: PresenceEntriesOwner, own: Scope) {
     super()
     this.#connection = connection
+    this.#own = own
   }
 
   /** Adds an entry for a scope, or replaces its meta. Throws FST_WEBSOCK_UNTRACKABLE. */
@@ -31,9 +36,19 @@ export class PresenceEntries extends Holdings<Tracked> {
     if (scope.hasEnded) return
     this.#show(topic, key, meta)
     const id = idOf(topic, key)
+    const isUpdate = !scope.isJoin && !this.#owns(scope, id) && !this.#owns(this.#own, id) &&
+      this.#some(id, (holding) => holding.scope.isJoin)
     const earlier = this.find(scope, id)
     if (earlier !== undefined) this.remove(earlier)
-    this.add(scope, id, { topic, key, metaJson: JSON.stringify(meta), version: ++this.#version })
+    const metaJson = JSON.stringify(meta)
+    this.add(scope, id, { topic, key, metaJson, version: ++this.#version, isUpdate })
+  }
+
+  #owns (scope: Scope, id: string): boolean { return this.find(scope, id)?.value.isUpdate === false }
+
+  #some (id: string, matches: (holding: Holding<Tracked>) => boolean): boolean {
+    for (const holding of this.of(id)) if (matches(holding)) return true
+    return false
   }
 
   /** Removes an entry, whoever holds it. */
@@ -43,6 +58,9 @@ export class PresenceEntries extends Holdings<Tracked> {
   }
 
   protected override merge (existing: Tracked, passed: Tracked): boolean {
+    const isUpdate = existing.isUpdate && passed.isUpdate
+    existing.isUpdate = isUpdate
+    passed.isUpdate = isUpdate
     return passed.version > existing.version
   }
 
@@ -50,7 +68,9 @@ export class PresenceEntries extends Holdings<Tracked> {
   protected override onReleased ({ key: id, value: released }: Holding<Tracked>): void {
     const { topic, key } = released
     const [newest] = this.of(id)
-    if (newest === undefined) return this.untrack(topic, key)
+    if (newest === undefined || !this.#some(id, ({ value }) => !value.isUpdate)) {
+      return this.untrack(topic, key)
+    }
     const { metaJson, version } = newest.value
     if (version > released.version || metaJson === released.metaJson) return
     try {

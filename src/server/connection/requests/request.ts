@@ -3,6 +3,7 @@ import { FST_WEBSOCK_NO_REPLY } from '../../errors.ts'
 import { ignoreRejection, isThenable } from '../../foreign-value.ts'
 import { isError, Stop, type Replied, type ReplyTask } from '../../handler/result.ts'
 import type { Membership } from '../membership.ts'
+import type { Mistake } from '../ports.ts'
 import type { Tasks } from '../tasks.ts'
 import { Exchange } from './exchange.ts'
 import { Join, type JoinOwner } from './join.ts'
@@ -13,6 +14,8 @@ import { Scope } from './scope.ts'
 export interface RequestOwner extends JoinOwner {
   readonly membership: Membership
   readonly tasks: Tasks
+  readonly hasRunningTasks: boolean
+  warn (mistake: Mistake): void
 }
 
 /**
@@ -56,12 +59,12 @@ export class Request implements RunningRequest {
   }
 
   reject (isClosing: boolean): void {
-    this.#connection.scopes.rollBack(this.#scope)
+    this.#rollBack(0)
     if (!isClosing) this.#exchange.sendError(this.#exchange.header.invalid ?? genericProblem(403))
   }
 
   fail (error: unknown, callback: string): void {
-    this.#connection.scopes.rollBack(this.#scope)
+    this.#rollBack(0)
     this.#exchange.sendError(this.#report(error, callback), error)
   }
 
@@ -77,6 +80,14 @@ export class Request implements RunningRequest {
     this.#connection.scopes.commit(this.#scope)
     if (join !== undefined) this.#exchange.countJoined(join)
     this.#exchange.sendResult(frame)
+  }
+
+  /** A task uses the shared `ws` too, so this scope may hold a subscription that is the task's. */
+  #rollBack (ownTasks: 0 | 1): void {
+    const connection = this.#connection
+    const hasUnsubscribed = connection.scopes.rollBack(this.#scope)
+    if (!hasUnsubscribed || connection.ending || !connection.hasRunningTasks) return
+    if (connection.tasks.count > ownTasks) connection.warn('rollback')
   }
 
   /** Logs and counts a server error, and returns the error to send to the client. */
@@ -114,7 +125,7 @@ export class Request implements RunningRequest {
       await this.#exchange.awaitSocket()
       this.#succeed(value)
     } catch (error) {
-      this.#connection.scopes.rollBack(this.#scope)
+      this.#rollBack(1)
       // Without a reply, a client resends a `retry` request on its next connection.
       if (signal.aborted) return
       const problem = this.#report(error, 'ws.run')

@@ -33,7 +33,7 @@ export class Scopes implements SubscriptionCount {
   get refs (): Refs { return (this.#refs ??= new Refs()) }
   get cursors (): Cursors { return (this.#cursors ??= new Cursors(this.#connection, this.own)) }
   get entries (): PresenceEntries {
-    return (this.#entries ??= new PresenceEntries(this.#connection))
+    return (this.#entries ??= new PresenceEntries(this.#connection, this.own))
   }
 
   get subscriptions (): RouteSubscriptions {
@@ -58,10 +58,16 @@ export class Scopes implements SubscriptionCount {
     for (const held of scope.holdings) held.passTo?.(this.own)
   }
 
-  /** Ends a failed request or join, and removes whatever no other scope holds. */
-  rollBack (scope: Scope): void {
+  /**
+   * Ends a failed request or join, and removes whatever no other scope holds. Returns true if that
+   * has ended a subscription or a cursor.
+   */
+  rollBack (scope: Scope): boolean {
     if (this.current === scope) this.current = this.own
+    const countBefore = this.subscriptionCount
+    const hasCursor = this.#cursors !== undefined && this.#cursors.heldBy(scope).length > 0
     scope.end()
+    return hasCursor || this.subscriptionCount < countBefore
   }
 
   /** Ends the connection's subscription to a topic, and revokes the joins that hold it. */
