@@ -5,7 +5,7 @@ import { turns } from '../helpers/until.ts'
 import { testEndings } from './ending-nodes.ts'
 
 /** Delays the calls for kept topics, so that a call for any other topic would overtake them. */
-function delayed <Args extends [string, ...any[]], Result>(
+function delayed<Args extends [string, ...any[]], Result> (
   call: (...args: Args) => Promise<Result>
 ): (...args: Args) => Promise<Result> {
   return async (...args) => {
