@@ -55,14 +55,25 @@ export function useCall (definition: CallDefinition): [state: CallState, restart
       const fields = typeof change === 'function' ? change(call.state) : change
       return { ...call, state: { ...call.state, ...fields } }
     })
-    try {
-      return start(update)
-    } catch (error) {
-      update(failure(error))
-    }
+    return startSoon(start, update)
   }, [procedure, key])
 
   return [state, restart]
+}
+
+/** Waits a microtask, so that the trial run of StrictMode is stopped before it sends anything. */
+function startSoon (start: CallDefinition['start'], update: Update): () => void {
+  let isStopped = false
+  let stop: (() => void) | undefined
+  Promise.resolve()
+    .then(() => {
+      if (!isStopped) stop = start(update)
+    })
+    .catch((error: unknown) => update(failure(error)))
+  return () => {
+    isStopped = true
+    stop?.()
+  }
 }
 
 /** Returns the change that ends a call with an error. */

@@ -80,8 +80,6 @@ function startStream (
   const { signal } = controller
 
   async function read (): Promise<void> {
-    // StrictMode stops its trial run in the same tick, so that one does not reach the server.
-    await Promise.resolve()
     let value = initial
     for await (const message of readStream(procedure, input, { signal })) {
       value = reducer.current(value, message)
