@@ -1,124 +1,178 @@
-import { join } from 'node:path'
-import { buildSync } from 'esbuild'
-import Fastify, { type RouteShorthandOptionsWithHandler } from 'fastify'
+// Runs the server and the pages of the React guide. The pages run in Chromium.
+import { writeFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
+import { build, type BuildOptions, type Plugin } from 'esbuild'
+import Fastify from 'fastify'
 import type { Page } from 'playwright-core'
 import t, { type Test } from 'tap'
 import { openPage, skipWithout } from '../helpers/browser.ts'
+import { startProgram } from '../helpers/example.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { listen } from '../helpers/server.ts'
 import { untilAnswered } from '../helpers/until.ts'
-import { readPage, ROOT } from './pages.ts'
-
-// Runs the chat of the React guide in Chromium, against the first route of the Rooms guide.
+import { aliasOf, VERSIONS } from '../react/helpers.ts'
+import { namedBlocksOf, readPage } from './pages.ts'
 
 const skip = skipWithout('chromium')
-const blocks = new Map([
-  ...namedBlocksOf('docs/guides/react.md'),
-  ...namedBlocksOf('docs/guides/rooms.md')
-])
+const blocks = new Map(namedBlocksOf(readPage('docs/guides/react.md')).map(({ name, text }) => {
+  return [name, text]
+}))
 
 // The folder is inside the repository, so its files can import the package and its dependencies.
-const folder = t.testdir(Object.fromEntries(blocks))
-const [bundle] = buildSync({
-  entryPoints: [join(folder, 'main.tsx')],
-  bundle: true,
-  jsx: 'automatic',
-  write: false
-}).outputFiles
+const folder = t.testdir({
+  ...Object.fromEntries(blocks),
+  'server.mts': blocks.get('server.ts')!.replace(
+    'await app.listen({ port: 3000 })',
+    "console.log(await app.listen({ host: '127.0.0.1', port: 0 }))"
+  ),
+  'ssr-notes.tsx': blocks.get('notes.tsx')!.replace('./api.ts', './ssr-api.ts'),
+  'ssr-connection.tsx': blocks.get('connection.tsx')!.replace('./api.ts', './ssr-api.ts'),
+  'ssr-page.tsx': `
+    import { Connection } from './ssr-connection.tsx'
+    import { Notes } from './ssr-notes.tsx'
+    export const page = <><Connection /><Notes /></>`
+})
 
-function namedBlocksOf (page: string): Array<[name: string, code: string]> {
-  return [...readPage(page).matchAll(/^```tsx? \[(.+)\]\n([^]*?\n)```$/gm)]
-    .map(([, name = '', code = '']) => [name, code])
+/** How each framework renders the guide's component on a server, and hydrates it. */
+const FRAMEWORKS = {
+  React: {
+    render: `
+      import { renderToString } from 'react-dom/server'
+      import { page } from './ssr-page.tsx'
+      export const render = () => renderToString(page)`,
+    hydrate: `
+      import { hydrateRoot } from 'react-dom/client'
+      import { page } from './ssr-page.tsx'
+      hydrateRoot(document.getElementById('root'), page)`,
+    statuses: { first: 'Offline', live: 'Online', stale: 'Offline' }
+  },
+  Vue: {
+    render: `
+      import { createSSRApp } from 'vue'
+      import { renderToString } from 'vue/server-renderer'
+      import Notes from './notes.vue'
+      export const render = () => renderToString(createSSRApp(Notes))`,
+    hydrate: `
+      import { createSSRApp } from 'vue'
+      import Notes from './notes.vue'
+      createSSRApp(Notes).mount('#root')`,
+    statuses: { first: 'joining', live: 'live', stale: 'stale' }
+  },
+  Svelte: {
+    render: `
+      import { render as renderComponent } from 'svelte/server'
+      import Notes from './notes.svelte'
+      export const render = () => renderComponent(Notes).body`,
+    hydrate: `
+      import { hydrate } from 'svelte'
+      import Notes from './notes.svelte'
+      hydrate(Notes, { target: document.getElementById('root'), recover: false })`,
+    statuses: { first: 'joining', live: 'live', stale: 'stale' }
+  }
 }
 
-/** Loads the route of the Rooms guide, with the two functions that the guide only declares. */
-function loadRoomsRoute (): RouteShorthandOptionsWithHandler {
-  const outfile = join(folder, 'rooms.cjs')
-  buildSync({
-    entryPoints: [join(folder, 'rooms.ts')],
-    format: 'cjs',
-    outfile,
-    banner: { js: 'const authenticate = () => "ann", loadRoom = async (title) => ({ title });' }
-  })
-  return require(outfile).roomsRoute
+function compileComponents (isServer: boolean): Plugin {
+  return {
+    name: 'components',
+    setup (bundler) {
+      bundler.onLoad({ filter: /\.svelte$/ }, ({ path }) => {
+        const options = { generate: isServer ? 'server' : 'client' }
+        const { js } = require('svelte/compiler').compile(blocks.get(basename(path)), options)
+        return { contents: js.code }
+      })
+      bundler.onLoad({ filter: /\.vue$/ }, ({ path }) => {
+        const { compileScript, parse } = require('vue/compiler-sfc')
+        const { descriptor } = parse(blocks.get(basename(path)))
+        const options = { id: 'notes', inlineTemplate: true, templateOptions: { ssr: isServer } }
+        return { contents: compileScript(descriptor, options).content }
+      })
+    }
+  }
 }
 
-async function openChat (t: Test) {
-  const app = Fastify({ forceCloseConnections: true })
-  t.teardown(() => app.close())
-  await app.register(require(ROOT))
-  app.get('/ws/rooms', loadRoomsRoute())
-  app.get('/main.js', (_request, reply) => reply.type('text/javascript').send(bundle?.text))
-  app.get('/', (_request, reply) => {
-    return reply.type('text/html').send('<div id="root"></div><script src="/main.js"></script>')
+async function bundle (contents: string, options: BuildOptions = {}): Promise<string> {
+  const { outputFiles } = await build({
+    stdin: { contents, resolveDir: folder },
+    bundle: true,
+    jsx: 'automatic',
+    plugins: [compileComponents(options.platform === 'node')],
+    ...options,
+    write: false
   })
-  const network = await startProxy(t, (await listen(app)).port)
-  const { page } = await openPage(t, `http://127.0.0.1:${network.port}/`)
-  await page.waitForSelector('[role=status]:text-is("open")')
+  return outputFiles[0]!.text
+}
 
-  async function goOffline (): Promise<void> {
+/** Starts the guide's server, and opens a page that reaches it through a proxy. */
+async function open (t: Test, script: string, html = '') {
+  await build({ entryPoints: [join(folder, 'server.mts')], outfile: join(folder, 'server.mjs') })
+  const server = await startProgram(t, ['node', 'server.mjs'], folder)
+  const network = await startProxy(t, server.port)
+
+  const pages = Fastify({ forceCloseConnections: true })
+  t.teardown(() => pages.close())
+  pages.get('/main.js', (_request, reply) => {
+    const linked = script.replaceAll('localhost:3000', `127.0.0.1:${network.port}`)
+    return reply.type('text/javascript; charset=utf-8').send(linked)
+  })
+  pages.get('/favicon.ico', (_request, reply) => reply.code(204).send())
+  pages.get('/', (_request, reply) => {
+    const body = `<div id="root">${html}</div><script src="/main.js"></script>`
+    return reply.type('text/html; charset=utf-8').send(body)
+  })
+  return { network, ...await openPage(t, (await listen(pages)).http('/')) }
+}
+
+async function shows (t: Test, page: Page, selector: string, expected: string[]): Promise<void> {
+  const isExpected = (texts: string[]): boolean => texts.join('\n') === expected.join('\n')
+  const texts = await untilAnswered(() => page.locator(selector).allTextContents(), isExpected)
+  t.strictSame(texts, expected, selector)
+}
+
+for (const version of VERSIONS) {
+  void t.test(`the page works with React ${version}`, { skip }, async (t) => {
+    const script = await bundle("import './main.tsx'", { alias: aliasOf(version) })
+    const { page, problems, network } = await open(t, script)
+    await shows(t, page, '[role=status]', ['Online'])
+
+    for (const text of ['milk', 'eggs']) {
+      await page.getByLabel('Note', { exact: true }).fill(text)
+      await page.getByRole('button', { name: 'Add' }).click()
+      await page.waitForSelector('[aria-label=Note][value=""]')
+    }
+    await shows(t, page, '[aria-label=Notes] li', ['milk', 'eggs'])
+    await shows(t, page, '[aria-label=Archive] li', ['milk', 'eggs'])
+    await page.getByLabel('Search').fill('gg')
+    await shows(t, page, '[aria-label=Results] li', ['eggs'])
+    await page.getByRole('button', { name: 'Export' }).click()
+    await shows(t, page, 'pre', ['milk\neggs\n'])
+    t.strictSame(problems, [])
+
     network.disconnect()
-    await page.waitForSelector('[role=status]:not(:text-is("open"))')
-  }
-  return { page, goOffline, goOnline: () => network.reconnect() }
+    await shows(t, page, '[aria-label=Notes] p', ['These notes may be out of date.'])
+    await shows(t, page, '[role=status]', ['Offline'])
+    network.reconnect()
+    await shows(t, page, '[aria-label=Notes] p', [])
+  })
 }
 
-async function say (page: Page, text: string): Promise<void> {
-  await page.getByLabel('Message').fill(text)
-  await page.keyboard.press('Enter')
+for (const [name, { render, hydrate, statuses }] of Object.entries(FRAMEWORKS)) {
+  void t.test(`the ${name} component renders on a server, and hydrates`, { skip }, async (t) => {
+    const renderer = join(folder, `render-${name}.cjs`)
+    writeFileSync(renderer, await bundle(render, { platform: 'node' }))
+    const html: string = await require(renderer).render()
+    t.match(html, `<p role="status">${statuses.first}</p>`)
+
+    const addNote = "import { api } from './ssr-api.ts'; window.addNote = api.notes.add"
+    const { page, problems, network } = await open(t, await bundle(`${hydrate};${addNote}`), html)
+    await shows(t, page, '[role=status]', [statuses.live])
+    await page.evaluate('addNote({ text: "milk" })')
+    await shows(t, page, 'li', ['milk'])
+    t.strictSame(problems, [])
+
+    network.disconnect()
+    await shows(t, page, '[role=status]', [statuses.stale])
+    network.reconnect()
+    await shows(t, page, '[role=status]', [statuses.live])
+    await shows(t, page, 'li', ['milk'])
+  })
 }
-
-async function shows (t: Test, page: Page, expected: string[]): Promise<void> {
-  const isExpected = (lines: string[]): boolean => lines.join('\n') === expected.join('\n')
-  const lines = await untilAnswered(() => page.locator('li').allTextContents(), isExpected)
-  t.strictSame(lines, expected)
-}
-
-void t.test('the guide shows the hooks of the inbox', async (t) => {
-  for (const name of ['hooks.ts', 'use-outbox.ts']) {
-    t.equal(blocks.get(name), readPage(`example/inbox/web/${name}`), name)
-  }
-})
-
-void t.test('with a URL without a query, a reconnect stays in the room', { skip }, async (t) => {
-  const { page, goOffline, goOnline } = await openChat(t)
-  await say(page, 'one')
-  await shows(t, page, ['ann: one'])
-  await goOffline()
-  goOnline()
-  await say(page, 'two')
-  await shows(t, page, ['ann: one', 'ann: two'])
-})
-
-void t.test('pressing Enter three times offline sends one message', { skip }, async (t) => {
-  const { page, goOffline, goOnline } = await openChat(t)
-  await goOffline()
-  await say(page, 'hello')
-  await page.keyboard.press('Enter')
-  await page.keyboard.press('Enter')
-  await page.keyboard.type('the next line')
-  await shows(t, page, ['hello (sending)'])
-
-  goOnline()
-  await shows(t, page, ['ann: hello'])
-  t.equal(await page.getByLabel('Message').inputValue(), 'the next line')
-})
-
-void t.test('an unsent message survives a visit to another screen', { skip }, async (t) => {
-  const { page, goOffline, goOnline } = await openChat(t)
-  await goOffline()
-  await say(page, 'I am late')
-  await page.getByLabel('Room').selectOption('support')
-  await shows(t, page, [])
-
-  goOnline()
-  await page.getByLabel('Room').selectOption('lobby')
-  await shows(t, page, ['ann: I am late'])
-})
-
-void t.test('a rejected message stays on the page with the reason', { skip }, async (t) => {
-  const { page } = await openChat(t)
-  const text = 'x'.repeat(501)
-  await say(page, text)
-  await shows(t, page, [`${text} (failed: message/text must NOT have more than 500 characters)`])
-})
