@@ -1,0 +1,23 @@
+import { z } from 'zod'
+import { onBoard, procedure } from '../procedure.ts'
+import { Board, BoardChange, Card, Member, OnBoard } from '../schemas.ts'
+import { changesOf } from '../topics.ts'
+
+export const boards = {
+  list: procedure.query({
+    output: z.array(Board),
+    handler: (_input, { state, server }) => server.store.listBoards(state.user)
+  }),
+
+  /** A snapshot of the board, and then each change. After a reconnect it starts again. */
+  watch: onBoard('viewer').join({
+    input: OnBoard,
+    output: Board.extend({ members: z.array(Member), cards: z.array(Card) }),
+    message: BoardChange,
+    async handler ({ boardId }, { server, subscribe }) {
+      // Before the snapshot, so that no change falls between the two.
+      await subscribe(changesOf(boardId))
+      return server.store.loadBoard(boardId)
+    }
+  })
+}

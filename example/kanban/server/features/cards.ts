@@ -1,0 +1,56 @@
+import { z } from 'zod'
+import { onBoard } from '../procedure.ts'
+import { Card, CardFields, Column, OnBoard, OnCard } from '../schemas.ts'
+import { broadcastCard, changesOf, commentsOf } from '../topics.ts'
+
+export const cards = {
+  /** Safe to retry: `ref` stays the same, and the store creates one card for it. */
+  create: onBoard('editor').mutation({
+    input: OnBoard.extend({ fields: CardFields }),
+    output: Card,
+    async handler ({ boardId, fields }, { state, server, ref }) {
+      const card = await server.store.createCard(boardId, fields, { user: state.user, ref })
+      broadcastCard(server, card)
+      return card
+    }
+  }),
+
+  /** `version` is that of the card when the user began to edit it. */
+  update: onBoard('editor').mutation({
+    input: OnCard.extend({ version: z.int().positive(), fields: CardFields }),
+    output: Card,
+    errors: { CONFLICT: z.object({ current: Card }) },
+    async handler ({ version, fields, ...address }, { state, server, error }) {
+      const edit = { user: state.user, version }
+      const { isSaved, card } = await server.store.updateCard(address, fields, edit)
+      if (!isSaved) {
+        throw error('CONFLICT', { current: card }, { statusCode: 409 })
+      }
+      broadcastCard(server, card)
+      return card
+    }
+  }),
+
+  move: onBoard('editor').mutation({
+    input: OnCard.extend({ column: Column }),
+    output: Card,
+    errors: { COLUMN_FULL: z.object({ column: Column, limit: z.int() }) },
+    async handler ({ column, ...address }, { server, error }) {
+      const outcome = await server.store.moveCard(address, column)
+      if (!outcome.isMoved) {
+        throw error('COLUMN_FULL', { column, limit: outcome.limit }, { statusCode: 409 })
+      }
+      broadcastCard(server, outcome.card)
+      return outcome.card
+    }
+  }),
+
+  delete: onBoard('editor').mutation({
+    input: OnCard,
+    async handler ({ boardId, cardId }, { state, server }) {
+      await server.store.deleteCard({ boardId, cardId }, state.user)
+      server.websock.broadcast(changesOf(boardId), { type: 'cardDeleted', cardId })
+      await server.websock.endJoins(commentsOf(cardId))
+    }
+  })
+}

@@ -1,0 +1,34 @@
+import { allows, ROLES } from '../../shared/roles.ts'
+import { onBoard } from '../procedure.ts'
+import { Member, OnBoard, UserId } from '../schemas.ts'
+import { accessOf, changesOf } from '../topics.ts'
+
+const DEMOTED = { code: 'DEMOTED', message: 'An admin has changed your role' }
+const REMOVED = { code: 'REMOVED', message: 'You were removed from this board' }
+
+export const members = {
+  /** Adds a member, or changes a role. An editor who becomes a viewer loses any edit lock. */
+  save: onBoard('admin').mutation({
+    input: OnBoard.extend(Member.shape),
+    async handler ({ boardId, user, role }, { server }) {
+      await server.store.saveMember(boardId, { user, role })
+      server.websock.broadcast(changesOf(boardId), { type: 'memberSaved', member: { user, role } })
+
+      const lostRoles = ROLES.filter((needed) => !allows(role, needed))
+      const topics = lostRoles.map((lost) => accessOf(boardId, user, lost))
+      await Promise.all(topics.map((topic) => server.websock.revoke(topic, DEMOTED)))
+    }
+  }),
+
+  /** Ends every join and stream that the user has on this board. The connection stays open. */
+  remove: onBoard('admin').mutation({
+    input: OnBoard.extend({ user: UserId }),
+    async handler ({ boardId, user }, { server }) {
+      await server.store.removeMember(boardId, user)
+      server.websock.broadcast(changesOf(boardId), { type: 'memberRemoved', user })
+
+      const topics = ROLES.map((role) => accessOf(boardId, user, role))
+      await Promise.all(topics.map((topic) => server.websock.revoke(topic, REMOVED)))
+    }
+  })
+}

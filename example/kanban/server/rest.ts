@@ -1,0 +1,37 @@
+import type { FastifyRequest } from 'fastify'
+import type { FastifyPluginAsyncZod } from 'fastify-type-provider-zod'
+import { createCaller } from 'fastify-websock'
+import { MAX_MESSAGE_BYTES } from '../shared/limits.ts'
+import { Unauthorized } from './errors.ts'
+import { verifyToken } from './login.ts'
+import { procedures } from './route.ts'
+import { CardFields, OnBoard } from './schemas.ts'
+
+const NewCard = CardFields.pick({ title: true }).extend({
+  description: CardFields.shape.description.default(''),
+  label: CardFields.shape.label.default('feature')
+})
+
+/** Lets a script add a card. The procedure checks the role, and updates the open boards. */
+export const restRoutes: FastifyPluginAsyncZod = async (app) => {
+  app.post('/kanban/api/boards/:boardId/cards', {
+    bodyLimit: MAX_MESSAGE_BYTES,
+    schema: { params: OnBoard, body: NewCard }
+  }, async (request, reply) => {
+    const card = await callerOf(request).cards.create({
+      boardId: request.params.boardId,
+      fields: { ...request.body, assignee: null, dueAt: null }
+    })
+    return reply.code(201).send(card)
+  })
+}
+
+/** A caller runs no `init`, so it gets the state that `init` would return. */
+function callerOf ({ server, log, headers }: FastifyRequest) {
+  const token = headers.authorization?.replace(/^Bearer /i, '') ?? ''
+  const login = verifyToken(server, token)
+  if (login === undefined) {
+    throw new Unauthorized()
+  }
+  return createCaller(procedures, { server, log, state: { user: login.user } })
+}

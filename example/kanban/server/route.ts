@@ -1,0 +1,48 @@
+import type { ZodTypeProvider } from 'fastify-type-provider-zod'
+import { withTypeProvider, type ContractOf } from 'fastify-websock'
+import { z } from 'zod'
+import { MAX_MESSAGE_BYTES } from '../shared/limits.ts'
+import { boards } from './features/boards.ts'
+import { cards } from './features/cards.ts'
+import { comments } from './features/comments.ts'
+import { locks } from './features/locks.ts'
+import { members } from './features/members.ts'
+import { presence } from './features/presence.ts'
+import { search } from './features/search.ts'
+import { summary } from './features/summary.ts'
+import { verifyToken } from './login.ts'
+
+export const procedures = { boards, cards, comments, locks, members, presence, search, summary }
+
+export const route = withTypeProvider<ZodTypeProvider>().defineWebsocketRoute({
+  schema: {
+    tags: ['demo'],
+    websocket: {
+      send: z.object({ event: z.literal('authenticate'), ref: z.string().optional() }),
+      answer: z.object({ token: z.string().max(1024) })
+    }
+  },
+  websocketOptions: {
+    maxMessageBytes: MAX_MESSAGE_BYTES,
+    rateLimit: { messages: 100, over: 'wait' },
+    // A connection that dies silently keeps its edit lock until these two have passed.
+    heartbeatIntervalMs: 10_000,
+    heartbeatTimeoutMs: 10_000
+  },
+  websocketHandler: {
+    // Calls wait until this has returned.
+    async init (_args, ws) {
+      const { token } = await ws.ask({ event: 'authenticate' })
+      const login = verifyToken(ws.server, token)
+      if (login === undefined) {
+        return ws.stop('normal', [4401, 'invalid token'])
+      }
+      ws.closeAt(login.expiresAt, 4401, 'expired token')
+      return ws.ok({ user: login.user })
+    },
+    procedures
+  }
+})
+
+/** All that the page imports from the server. */
+export type Contract = ContractOf<typeof route>

@@ -1,0 +1,77 @@
+import t from 'tap'
+import type { Lease } from '../server/store/records.ts'
+import { MAX_CARDS_PER_BOARD } from '../shared/limits.ts'
+import { BOARD, CARD, FIELDS, setUp } from './setup.ts'
+
+void t.test('creates one card for a call and its retry, per user', async (t) => {
+  const { ann, bob } = await setUp(t)
+  const input = { ...BOARD, fields: FIELDS }
+  const card = await bob.cards.create(input, { ref: 'form' })
+
+  t.hasStrict(card, { ...FIELDS, number: 9, column: 'todo' })
+  t.strictSame(await bob.cards.create(input, { ref: 'form' }), card)
+  t.equal((await ann.cards.create(input, { ref: 'form' })).number, 10)
+})
+
+void t.test('reports each invalid field', async (t) => {
+  const { bob } = await setUp(t)
+  const fields = { ...FIELDS, title: ' ', dueAt: new Date('1999-01-01') }
+  await t.rejects(bob.cards.create({ ...BOARD, fields }), {
+    name: 'ReplyError',
+    statusCode: 400,
+    issues: [
+      { path: ['fields', 'title'], message: 'Enter a title' },
+      { path: ['fields', 'dueAt'], message: 'Choose a date from 2000 on' }
+    ]
+  })
+})
+
+void t.test('rejects a stale edit, and sends the current card', async (t) => {
+  const { ann, bob } = await setUp(t)
+  const edit = { ...CARD, version: 1, fields: FIELDS }
+  const current = await ann.cards.update(edit)
+
+  await t.rejects(bob.cards.update(edit), { code: 'CONFLICT', data: { current } })
+  t.equal((await bob.cards.update({ ...edit, version: current.version })).version, 3)
+})
+
+void t.test('only the holder of its lock can edit or delete a card', async (t) => {
+  const { store, ann, bob } = await setUp(t)
+  await store.lockCard(CARD, { user: 'bob', tab: 'first' })
+  const edit = { ...CARD, version: 1, fields: FIELDS }
+
+  await t.rejects(ann.cards.update(edit), { code: 'CARD_LOCKED' })
+  await t.rejects(ann.cards.delete(CARD), { code: 'CARD_LOCKED' })
+  t.equal((await bob.cards.update(edit)).title, FIELDS.title)
+})
+
+void t.test('a tab takes over its own lock, which its earlier lease cannot release', async (t) => {
+  const { store } = await setUp(t)
+  const earlier: Lease = { user: 'bob', tab: 'first' }
+  await store.lockCard(CARD, earlier)
+  await t.rejects(store.lockCard(CARD, { ...earlier, tab: 'second' }), { code: 'CARD_LOCKED' })
+
+  await store.lockCard(CARD, { ...earlier })
+  await store.unlockCard(CARD, earlier)
+  t.equal((await store.loadCard(CARD)).lockedBy, 'bob')
+})
+
+void t.test('rejects a move into a full column, with its limit', async (t) => {
+  const { bob } = await setUp(t)
+  await bob.cards.move({ ...CARD, column: 'doing' })
+  await t.rejects(bob.cards.move({ ...BOARD, cardId: 'launch-2', column: 'doing' }), {
+    code: 'COLUMN_FULL',
+    data: { column: 'doing', limit: 3 }
+  })
+})
+
+void t.test('a full board accepts a card again when one is deleted', async (t) => {
+  const { store, bob } = await setUp(t)
+  const create = () => bob.cards.create({ ...BOARD, fields: FIELDS })
+  const { cards } = await store.loadBoard(BOARD.boardId)
+  await Promise.all(Array.from({ length: MAX_CARDS_PER_BOARD - cards.length }, create))
+
+  await t.rejects(create(), { code: 'BOARD_FULL' })
+  await bob.cards.delete(CARD)
+  await t.resolves(create())
+})

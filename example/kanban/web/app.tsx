@@ -1,0 +1,25 @@
+import { QueryClientProvider } from '@tanstack/react-query'
+import { useState } from 'react'
+import { Login } from './features/login.tsx'
+import { logOut, SessionContext, type Session } from './session.ts'
+import { Workspace } from './workspace.tsx'
+
+export function App ({ restoredSession }: { restoredSession: Session | undefined }) {
+  const [session, setSession] = useState(restoredSession)
+  if (session === undefined) {
+    return <Login onLogin={setSession} />
+  }
+
+  const handleLogout = (): void => {
+    logOut(session)
+    setSession(undefined)
+  }
+
+  return (
+    <SessionContext.Provider value={session}>
+      <QueryClientProvider client={session.queries}>
+        <Workspace onLogout={handleLogout} />
+      </QueryClientProvider>
+    </SessionContext.Provider>
+  )
+}

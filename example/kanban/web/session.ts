@@ -1,0 +1,55 @@
+import { QueryClient } from '@tanstack/react-query'
+import { createContext, useContext } from 'react'
+import { USER_IDS, type UserId } from '../shared/users.ts'
+import { openConnection, type Connection } from './connection.ts'
+
+// Each login has its own client and its own cache, so nothing of one user reaches the next.
+// `sessionStorage` belongs to one tab, so you can be a different user in each.
+
+export interface Session extends Connection {
+  readonly user: UserId
+  readonly queries: QueryClient
+}
+
+export const SessionContext = createContext<Session | undefined>(undefined)
+
+export function useSession (): Session {
+  const session = useContext(SessionContext)
+  if (session === undefined) {
+    throw new Error('useSession needs a SessionContext above it')
+  }
+  return session
+}
+
+export async function logIn (user: UserId): Promise<Session> {
+  const response = await fetch('/kanban/login', {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ user })
+  })
+  if (!response.ok) {
+    throw new Error(`The server responded with ${response.status}`)
+  }
+  const token = await response.text()
+  sessionStorage.setItem('kanban user', user)
+  sessionStorage.setItem('kanban token', token)
+  return startSession(user, token)
+}
+
+/** Continues the session of this tab after a reload, if it has one. */
+export function restoreSession (): Session | undefined {
+  const user = USER_IDS.find((id) => id === sessionStorage.getItem('kanban user'))
+  const token = sessionStorage.getItem('kanban token')
+  return user && token ? startSession(user, token) : undefined
+}
+
+export function logOut ({ client }: Session): void {
+  sessionStorage.removeItem('kanban user')
+  sessionStorage.removeItem('kanban token')
+  history.replaceState(null, '', location.pathname)
+  client.close()
+}
+
+function startSession (user: UserId, token: string): Session {
+  return { ...openConnection(token), user, queries: new QueryClient() }
+}

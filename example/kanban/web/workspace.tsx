@@ -1,0 +1,78 @@
+import { useQuery } from '@tanstack/react-query'
+import { queryOf } from 'fastify-websock/client'
+import { useStatus } from 'fastify-websock/react'
+import { useEffect, useSyncExternalStore } from 'react'
+import { BoardPage } from './features/board.tsx'
+import { useSession } from './session.ts'
+import { Avatar } from './ui/avatar.tsx'
+import { describeError } from './ui/errors.tsx'
+import { Brand } from './ui/icon.tsx'
+import { Placeholder } from './ui/placeholder.tsx'
+
+const STATUS_TEXTS = {
+  connecting: 'Connecting',
+  open: 'Online',
+  waiting: 'Offline',
+  closed: 'Logged out'
+}
+
+/** The header with the user's boards, and the board that the URL names. */
+export function Workspace ({ onLogout }: { onLogout: () => void }) {
+  const { client, api, user } = useSession()
+  const status = useStatus(client)
+  // It is fetched again whenever it is enabled again, which is after each reconnect.
+  const boards = useQuery({ ...queryOf(api.boards.list, undefined), enabled: status === 'open' })
+  const boardId = useBoardId(boards.data?.[0]?.id)
+
+  function renderPage () {
+    if (status === 'closed') {
+      return (
+        <Placeholder text='Your session has expired'>
+          <button className='primary' onClick={onLogout}>Log in again</button>
+        </Placeholder>
+      )
+    }
+    if (boardId) {
+      return <BoardPage key={boardId} boardId={boardId} />
+    }
+    if (boards.error) {
+      return <Placeholder text={describeError(boards.error)} />
+    }
+    return <Placeholder text={boards.data ? 'Ask an admin to add you to a board' : 'Loading…'} />
+  }
+
+  return (
+    <>
+      <header className='top-bar'>
+        <Brand />
+        <nav aria-label='Boards'>
+          {boards.data?.map(({ id, name }) => (
+            <a key={id} href={`#${id}`} aria-current={id === boardId ? 'page' : undefined}>
+              {name}
+            </a>
+          ))}
+        </nav>
+        <p className='status' role='status' data-status={status}>{STATUS_TEXTS[status]}</p>
+        <Avatar user={user} />
+        <button className='quiet' onClick={onLogout}>Log out</button>
+      </header>
+      {renderPage()}
+    </>
+  )
+}
+
+/** Returns the URL's fragment. An empty one is replaced, so the page stays if the list changes. */
+function useBoardId (defaultId: string | undefined): string {
+  const boardId = useSyncExternalStore(subscribeToHash, () => location.hash.slice(1))
+  useEffect(() => {
+    if (boardId === '' && defaultId !== undefined) {
+      location.replace(`#${defaultId}`)
+    }
+  }, [boardId, defaultId])
+  return boardId
+}
+
+function subscribeToHash (onChange: () => void): () => void {
+  addEventListener('hashchange', onChange)
+  return () => removeEventListener('hashchange', onChange)
+}
