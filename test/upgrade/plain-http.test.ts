@@ -237,10 +237,12 @@ void t.test('responds with 431 to more headers than Node reads', async (t) => {
   })
   const smuggled = 'GET /admin HTTP/1.1\r\nHost: a\r\n\r\n'
   const body = { Upgrade: 'foo', 'Content-Length': String(smuggled.length) }
-  for (const head of [
-    handshake('/ws', { ...many, Origin: 'http://evil.example' }),
-    handshake('/post', { ...many, ...body }, 'POST /post HTTP/1.1') + smuggled
-  ]) {
+  const upgrade = handshake('/ws', { ...many, Origin: 'http://evil.example' })
+  const post = handshake('/post', { ...many, ...body }, 'POST /post HTTP/1.1') + smuggled
+  // A Node that can decline an upgrade treats the POST as any other request. Only earlier versions
+  // pass it to the plugin, which would have to replay it without its Content-Length.
+  const isPostReplayed = !('shouldUpgradeCallback' in server.app.server)
+  for (const head of isPostReplayed ? [upgrade, post] : [upgrade]) {
     const answer = await exchange(t, server.port, head)
     // Newer versions of Node reject the request themselves.
     t.match(answer, { status: 431, body: /FST_WEBSOCK_TOO_MANY_HEADERS|Exceeded maximum allowed/ })
