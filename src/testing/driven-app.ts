@@ -54,6 +54,11 @@ export class DrivenApp {
     return [clientEnd, serverEnd]
   }
 
+  /** Makes the connection on this stream start with a state, in place of calling `init`. */
+  presetState (serverEnd: Duplex, state: unknown): void {
+    this.#internals.presetStates.set(serverEnd, state)
+  }
+
   /** Returns the connection on this stream, and adds it to `connections`. */
   adopt (serverEnd: Duplex): Connection {
     for (const connection of this.#internals.registry.values()) {
