@@ -30,9 +30,9 @@ export function createSilent<T extends WebsocketTypes> (): WebsocketHandler<T> {
 }
 
 export function createStateful<State, Receive> (
-  state: State, onMessage: (message: Receive) => void
+  onMessage: (message: Receive, state: State) => void
 ): WebsocketHandler<{ State: State, Receive: Receive }> {
-  return { guard: (message) => onMessage(message), handleIn () {}, terminate: () => void state }
+  return { guard: (message, state) => onMessage(message, state), handleIn () {} }
 }
 
 export function mount<RG extends RouteGenericInterface> (instance: FastifyInstance): void {

@@ -9,6 +9,7 @@ import {
 import {
   createProcedure, defineWebsocketRoute, topic, typed, type ContractOf
 } from '../../src/index.ts'
+import { drive } from '../../src/testing/index.ts'
 import { expectType, same } from './expect.ts'
 
 interface State { user: string }
@@ -188,4 +189,18 @@ export function declaredErrorsHaveTheirData (error: unknown): void {
   if (isDeclaredError(error, api.cards) && error.code === 'LATE') expectType<Date>()(error.data)
   // @ts-expect-error it declares no such error
   isDeclaredError(error, api.cards.search, 'FULL')
+}
+
+// ── The test kit
+
+export async function drivenCallsHaveTheTypesOfAClient (): Promise<void> {
+  const driven = await drive(route, { state: { user: 'ann' } })
+  expectType<State>()(driven.state)
+  expectType<Date>()((await driven.api.cards.move(move)).at)
+  expectType<string[]>()(await driven.api.cards.words())
+  const room = await driven.api.cards.watch({ id: 'c1' })
+  expectType<number>()(room.result)
+  expectType<Date>()((await room.next()).at)
+  // @ts-expect-error the state has a user
+  await drive(route, { state: {} })
 }
