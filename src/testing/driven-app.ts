@@ -89,14 +89,14 @@ export class DrivenApp {
     }
   }
 
-  /** Whether the connection is terminating, replaying history, or sending queued messages. */
+  /** Whether the connection is terminating, cleaning up, replaying, or sending queued messages. */
   #hasBackgroundWork (connection: Connection): boolean {
     if (this.#overdue.has(connection) || connection.callbackAsks) return false
     // A connection leaves the registry when `terminate` has finished and its socket has closed.
     if (connection.ending) return this.#internals.registry.get(connection.id) !== undefined
     // Steps do not wait for tasks, and a task may never stop sending.
     const isSending = connection.bufferedBytes > 0 && connection.running === undefined
-    return isSending || connection.membership.isReplaying
+    return isSending || connection.hasRunningCleanups || connection.membership.isReplaying
   }
 }
 

@@ -1,4 +1,5 @@
 import type { TypeBoxTypeProvider } from '@fastify/type-provider-typebox'
+import Fastify from 'fastify'
 import type { ZodTypeProvider } from 'fastify-type-provider-zod'
 import { Type } from 'typebox'
 import { z } from 'zod'
@@ -7,7 +8,7 @@ import {
   type InputOf, type MessageOf, type OutputOf
 } from '../../src/client/index.ts'
 import {
-  createProcedure, defineWebsocketRoute, topic, typed, type ContractOf
+  createCaller, createProcedure, defineWebsocketRoute, topic, typed, type ContractOf
 } from '../../src/index.ts'
 import { drive } from '../../src/testing/index.ts'
 import { expectType, same } from './expect.ts'
@@ -189,6 +190,23 @@ export function declaredErrorsHaveTheirData (error: unknown): void {
   if (isDeclaredError(error, api.cards) && error.code === 'LATE') expectType<Date>()(error.data)
   // @ts-expect-error it declares no such error
   isDeclaredError(error, api.cards.search, 'FULL')
+}
+
+// ── The caller
+
+export async function directCallsHaveTheTypesOfAClient (): Promise<void> {
+  const server = Fastify()
+  const caller = createCaller({ cards, users }, { server, state: { user: 'ann' } })
+  expectType<{ id: number, price: string, at: Date }>()(await caller.cards.move(move))
+  for await (const word of caller.cards.words()) expectType<string>()(word)
+  // @ts-expect-error a caller has no joins
+  void caller.cards.watch
+
+  createCaller({ users }, { server })
+  // @ts-expect-error these procedures need a state
+  createCaller({ cards }, { server })
+  // @ts-expect-error these procedures need another state
+  createCaller({ cards }, { server, state: { user: 1 } })
 }
 
 // ── The test kit
