@@ -8,6 +8,7 @@ import { readPage } from './pages.ts'
 // prints them. These tests keep it complete.
 
 const SERVER_API = readPage('docs/reference/server-api.md')
+const PROCEDURE_API = readPage('docs/reference/procedures.md')
 const CLIENT_API = readPage('docs/reference/client-api.md')
 
 /** The public objects, by the prefix of their entries in the reference. */
@@ -39,6 +40,18 @@ const OBJECTS = [
     page: SERVER_API,
     prefix: 'ref.',
     members: membersOf('server/handler/ref.ts', 'Ref').filter((name) => name !== 'toJSON')
+  },
+  {
+    name: 'the builder of procedures',
+    page: PROCEDURE_API,
+    prefix: 'procedure.',
+    members: membersOf('server/procedures/types.ts', 'ProcedureBuilder')
+  },
+  {
+    name: 'call',
+    page: PROCEDURE_API,
+    prefix: 'call.',
+    members: membersOf('server/procedures/types.ts', 'Call', 'SerialCall', 'JoinCall')
   },
   {
     name: 'a client',
@@ -79,9 +92,12 @@ void t.test('the reference has an entry for each export', async (t) => {
 })
 
 void t.test('the reference has an entry for each option of the client', async (t) => {
-  const options = membersOf(
-    'client/types.ts', 'LinkOptions', 'ClientOptions', 'RequestOptions', 'JoinOptions'
-  )
+  const options = [
+    ...membersOf(
+      'client/types.ts', 'LinkOptions', 'ClientOptions', 'RequestOptions', 'JoinOptions'
+    ),
+    ...membersOf('client/api-types.ts', 'CallOptions', 'StreamOptions', 'JoinRoomOptions')
+  ]
   const entries = entriesOf(CLIENT_API).map((entry) => entry.split('.')[0])
   t.strictSame(options.filter((option) => !entries.includes(option)), [])
 })
