@@ -2,15 +2,14 @@
 
 // Generates the option lists of the manual from the docblocks of the options' interfaces.
 //
-// A list is written between `<!-- KIND: FILE INTERFACE … -->` and `<!-- end -->`. The kind
-// `options` is a section for each option, and `defaults` is a table of names and defaults.
+// A list is written between `<!-- options: FILE INTERFACE … -->` and `<!-- end -->`.
 const { readFileSync, writeFileSync } = require('node:fs')
 const { join } = require('node:path')
 const ts = require('typescript')
 
 const ROOT = join(__dirname, '..')
-const PAGES = ['docs/reference/cheatsheet.md', 'docs/reference/options.md']
-const LIST = /(<!-- (options|defaults): (\S+) (.+) -->\n)[^]*?(<!-- end -->)/g
+const PAGES = ['docs/reference/options.md']
+const LIST = /(<!-- options: (\S+) (.+) -->\n)[^]*?(<!-- end -->)/g
 /** A reference to the manual in a docblock, such as `docs/guides/codecs.md#raw-frames`. */
 const PAGE_REFERENCE = /docs\/([\w/-]+\.md)(#[\w-]+)?/g
 
@@ -21,9 +20,9 @@ if (require.main === module) {
 /** Returns the text of a page with its lists regenerated. */
 function fillIn (page) {
   const text = readFileSync(join(ROOT, page), 'utf8')
-  return text.replace(LIST, (_, begin, kind, file, interfaces, end) => {
+  return text.replace(LIST, (_, begin, file, interfaces, end) => {
     const options = interfaces.split(' ').flatMap((name) => readOptions(file, name))
-    const list = kind === 'options' ? options.map(formatSection).join('\n\n') : formatTable(options)
+    const list = options.map(formatSection).join('\n\n')
     return `${begin}\n${list}\n\n${end}`
   })
 }
@@ -31,14 +30,6 @@ function fillIn (page) {
 function formatSection ({ name, type, byDefault, effect }) {
   const sentences = linkPages(effect).replace(/\. (?=[A-Z`])/g, '.\n')
   return `### \`${name}\`\n\nType: \`${type}\`. Default: ${byDefault}.\n\n${sentences}`
-}
-
-function formatTable (options) {
-  const rows = options.map(({ name, byDefault }) => {
-    const anchor = name.toLowerCase().replace('.', '')
-    return `| [\`${name}\`](options.md#${anchor}) | ${byDefault} |`
-  })
-  return ['| Option | Default |', '| --- | --- |', ...rows].join('\n')
 }
 
 /** Turns references to the manual into links that show the page's title. */

@@ -1,17 +1,21 @@
 import { defineConfig } from 'vitepress'
+import {
+  copyRepositoryPages, linkRepositoryPages, removeRepositoryPages
+} from './repository-pages.mjs'
 import { buildSidebar } from './sidebar.mjs'
+
+copyRepositoryPages()
 
 export default defineConfig({
   title: 'fastify-websock',
   description: 'Stateful, typed, validated WebSocket endpoints for Fastify',
   cleanUrls: true,
   srcExclude: ['README.md'],
-  // Files of the repository, and servers that a reader starts, are not part of the site.
-  ignoreDeadLinks: [
-    /^http:\/\/localhost/,
-    /^(\.\/)?(\.\.\/)+(example|test|bench|src|README|SECURITY|CHANGELOG)/
-  ],
+  // Servers that a reader starts are not part of the site.
+  ignoreDeadLinks: [/^http:\/\/localhost/],
+  buildEnd: removeRepositoryPages,
   markdown: {
+    config: linkRepositoryPages,
     // The highlighter has no grammar for PromQL, and that of SQL is close enough.
     languageAlias: { promql: 'sql' },
     // Generate the same anchors as GitHub, so that a link to a heading works in both places.
@@ -24,8 +28,8 @@ export default defineConfig({
     search: { provider: 'local' },
     nav: [
       { text: 'Tutorial', link: '/getting-started/tutorial' },
-      { text: 'Guides', link: '/guides/handlers' },
-      { text: 'API', link: '/reference/server-api' }
+      { text: 'Guides', link: '/guides/procedures' },
+      { text: 'API', link: '/reference/cheatsheet' }
     ],
     sidebar: buildSidebar(),
     outline: [2, 3]

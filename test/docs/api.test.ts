@@ -7,6 +7,7 @@ import { readPage } from './pages.ts'
 // The API reference is written by hand, because the generic signatures are unreadable when a tool
 // prints them. These tests keep it complete.
 
+const OLDER_IDIOMS = readPage('docs/reference/older-idioms.md')
 const SERVER_API = readPage('docs/reference/server-api.md')
 const PROCEDURE_API = readPage('docs/reference/procedures.md')
 const CLIENT_API = readPage('docs/reference/client-api.md')
@@ -69,15 +70,14 @@ const OBJECTS = [
 
 for (const { name, page, prefix, members } of OBJECTS) {
   void t.test(`the reference has an entry for each member of ${name}`, async (t) => {
-    const entries = entriesOf(page)
+    const entries = entriesOf(page + OLDER_IDIOMS)
     t.strictSame(members.filter((member) => !entries.includes(prefix + member)), [])
   })
 }
 
 void t.test('the reference has no entry for a member that does not exist', async (t) => {
   for (const { page, prefix, members } of OBJECTS.filter(({ prefix }) => prefix !== '')) {
-    const [current = ''] = page.split('\n## Older idioms')
-    const documented = entriesOf(current)
+    const documented = entriesOf(page)
       .filter((entry) => entry.startsWith(prefix))
       .map((entry) => entry.slice(prefix.length))
     t.strictSame(documented.filter((member) => !members.includes(member)), [], prefix)
@@ -88,7 +88,7 @@ void t.test('the reference has an entry for each export', async (t) => {
   const missing = (exports: object, page: string): string[] =>
     Object.keys(exports).filter((name) => name !== 'default' && !entriesOf(page).includes(name))
   t.strictSame(missing(server, SERVER_API), [])
-  t.strictSame(missing(client, CLIENT_API), [])
+  t.strictSame(missing(client, CLIENT_API + OLDER_IDIOMS), [])
 })
 
 void t.test('the reference has an entry for each option of the client', async (t) => {

@@ -3,9 +3,10 @@ import { basename, join, resolve } from 'node:path'
 import t from 'tap'
 import ts from 'typescript'
 import { compile } from '../helpers/typescript.ts'
+import { PACKED_PAGES, RECIPES } from './pages.ts'
 
-// Type-checks every TypeScript and JavaScript block in docs/ and in the root's Markdown files. The
-// word after a block's language says how it is compiled:
+// Type-checks every TypeScript and JavaScript block in the manual, the recipes and the root's
+// Markdown files. The word after a block's language says how it is compiled:
 //
 // - none: as a module of its own, so it needs its imports.
 // - `[name.ts]`: as a file of that name, which other blocks of the page can import.
@@ -13,7 +14,8 @@ import { compile } from '../helpers/typescript.ts'
 //   `npm run typecheck` checks and a test in test/example/ runs.
 // - any other word: as a fragment, which replaces `// FRAGMENT` in test/docs/fragments/<word>.txt.
 //
-// A relative import refers to a named block of the same page, or to test/docs/modules/<name>.txt.
+// A relative import refers to a named block of the same page, to a recipe that the page links to,
+// or to test/docs/modules/<name>.txt.
 // Those files do not end in .ts, because `npm run typecheck` would then load the built package next
 // to src/ and merge the declarations of both.
 
@@ -44,10 +46,8 @@ interface Block {
   readonly before: string
 }
 
-const docs = readdirSync(join(root, 'docs'), { recursive: true }) as string[]
-const pages = [...readdirSync(root), ...docs.map((name) => `docs/${name}`)]
-  .filter((name) => name.endsWith('.md') && !name.includes('node_modules'))
-  .sort()
+const rootPages = readdirSync(root).filter((name) => name.endsWith('.md'))
+const pages = [...new Set([...rootPages, ...PACKED_PAGES])].sort()
 const blocks = pages.flatMap(blocksOf)
 const modules = blocks.filter((block) => block.word !== 'example' && !ELSEWHERE.has(keyOf(block)))
 const examples = blocks.filter(({ word }) => word === 'example')
@@ -58,6 +58,7 @@ const files = new Map([
     pathOf({ ...block, word: `[${basename(exampleOf(block))}]` }),
     `export * from ${JSON.stringify(join(root, exampleOf(block)))}`
   ] as const),
+  ...pages.flatMap(linkedRecipesOf),
   ...modules.map((block) => [pathOf(block), sourceOf(block)] as const),
   ...imported.map((name) => [
     join(folder, `${name}.ts`),
@@ -126,6 +127,15 @@ function blocksOf (page: string): Block[] {
       before: source.slice(0, index),
       line: source.slice(0, index).split('\n').length
     }))
+}
+
+/** Returns the path and the source of a module for each recipe that a page links to. */
+function linkedRecipesOf (page: string): Array<readonly [string, string]> {
+  const source = readFileSync(join(root, page), 'utf8')
+  return [...source.matchAll(/\]\(([\w-]+\.ts)\)/g)].map(([, name = '']) => [
+    join(folder, page.replace(/\.md$/, ''), name),
+    `export * from ${JSON.stringify(join(root, RECIPES, name))}`
+  ])
 }
 
 /** Returns the path of the example file that is named above a block. */

@@ -1,7 +1,7 @@
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { linksOf, PACKED_PAGES, readPage, ROOT } from './pages.ts'
+import { linksOf, PACKED_PAGES, readPage, RECIPES, ROOT } from './pages.ts'
 
 void t.test('links lead to existing files and headings', async (t) => {
   const broken = [...PACKED_PAGES, 'CONTRIBUTING.md'].flatMap((page) => linksOf(page)
@@ -13,7 +13,8 @@ void t.test('links lead to existing files and headings', async (t) => {
 void t.test('links also work in the installed package', async (t) => {
   // Images are left out of the package to keep it small.
   const isAllowed = (path: string): boolean =>
-    PACKED_PAGES.includes(path) || path === 'LICENSE' || path.endsWith('.png')
+    PACKED_PAGES.includes(path) || path.startsWith(RECIPES) || path === 'LICENSE' ||
+    path.endsWith('.png')
   const outside = PACKED_PAGES.flatMap((page) => linksOf(page)
     .filter(({ path }) => !isAllowed(path))
     .map(({ path }) => `${page}: ${path}`))
@@ -25,6 +26,12 @@ void t.test('the table of contents lists every page', async (t) => {
   const pages = PACKED_PAGES.filter((page) => /^docs\/.+\//.test(page))
   t.ok(pages.length > 30)
   t.strictSame(pages.filter((page) => !listed.includes(page)), [])
+})
+
+void t.test('the manual lists every recipe', async (t) => {
+  const listed = linksOf('docs/guides/recipes.md').map(({ path }) => path)
+  const unlisted = PACKED_PAGES.filter((page) => page.startsWith(RECIPES) && !listed.includes(page))
+  t.strictSame(unlisted, [`${RECIPES}/README.md`])
 })
 
 void t.test('comments and READMEs refer to existing pages and headings', async (t) => {

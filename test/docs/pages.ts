@@ -7,6 +7,9 @@ export const ROOT = join(__dirname, '../..')
 export const SECTIONS = ['getting-started', 'guides', 'deployment', 'reference']
   .map((name) => `docs/${name}`)
 
+/** The folder of the recipes and their pages, which the package contains too. */
+export const RECIPES = 'example/recipes'
+
 /** The pages that the package contains, as paths from the root of the repository. */
 export const PACKED_PAGES = [
   'README.md',
@@ -14,7 +17,10 @@ export const PACKED_PAGES = [
   'SECURITY.md',
   'docs/index.md',
   ...SECTIONS.flatMap((folder) =>
-    readdirSync(join(ROOT, folder)).map((name) => `${folder}/${name}`))
+    readdirSync(join(ROOT, folder)).map((name) => `${folder}/${name}`)),
+  ...readdirSync(join(ROOT, RECIPES))
+    .filter((name) => name.endsWith('.md'))
+    .map((name) => `${RECIPES}/${name}`)
 ]
 
 /** Reads a file by its path from the root of the repository. */

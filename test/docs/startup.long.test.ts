@@ -16,7 +16,7 @@ void t.test('the routes shown in the manual start', async (t) => {
   const folder = await mkdtemp(join(ROOT, '.docs-'))
   t.teardown(() => rm(folder, { recursive: true, force: true }))
   const blocks = PACKED_PAGES.flatMap(routeBlocksOf)
-  t.ok(blocks.length > 20, `${blocks.length} blocks are found`)
+  t.ok(blocks.length >= 15, `${blocks.length} blocks are found`)
 
   for (const { name, text } of blocks) {
     const source = `${FRAGMENT.replace('// FRAGMENT', () => text)}

@@ -1,43 +1,44 @@
 import { runInNewContext } from 'node:vm'
 import t, { type Test } from 'tap'
 import { WebSocket } from 'ws'
-import { topic, typed } from '../../src/index.ts'
+import { createProcedure, topic, typed } from '../../src/index.ts'
 import { connect } from '../../src/testing/index.ts'
 import { startProxy } from '../helpers/proxy.ts'
-import { startServer, startUntyped } from '../helpers/server.ts'
+import { startServer } from '../helpers/server.ts'
 import { storeRoute } from '../helpers/store-route.ts'
 import { until } from '../helpers/until.ts'
 import { readPage } from './pages.ts'
 
 const PAGE = readPage('docs/reference/wire-protocol.md')
+const RECIPE = readPage('example/recipes/minimal-client.md')
 
 const EMPTY = Object.assign(new Error('empty'), { statusCode: 422, code: 'EMPTY' })
 
 const lobby = topic('lobby', { keep: { messages: 100, ms: 60_000 } })
 
-/** Runs the page's client through a proxy, against a room with message history. */
+/** Runs the minimal client through a proxy, against a room with message history. */
 async function startClient (t: Test) {
   const handled: string[] = []
-  const { app, port } = await startUntyped(t, {
-    schema: {
-      websocket: { receive: typed(), send: typed(), replies: { say: true }, joins: { open: true } }
-    },
-    websocketHandler: {
-      on: {
-        event: {
-          async open ({ since }, _state, ws) {
-            await ws.follow(lobby, since)
-            return ws.reply()
-          },
-          async say ({ text, ref }, _state, ws) {
-            if (text === '') throw EMPTY
-            await ws.append(lobby, { nick: 'lamp', text }, { id: [ref] })
-            handled.push(text)
-            return ws.reply()
-          }
-        }
+  const procedure = createProcedure()
+  const procedures = {
+    watch: procedure.join({
+      input: typed(),
+      message: typed(),
+      async handler (_input, call) {
+        await call.follow(lobby)
       }
-    }
+    }),
+    say: procedure.mutation({
+      input: typed<{ text: string }>(),
+      async handler ({ text }, { append, ref }) {
+        if (text === '') throw EMPTY
+        await append(lobby, { nick: 'lamp', text }, { id: ref })
+        handled.push(text)
+      }
+    })
+  }
+  const { app, port } = await startServer(t, (app) => {
+    app.get('/', { websocketHandler: { procedures } })
   })
   const proxy = await startProxy(t, port)
   const printed: string[] = []
@@ -50,7 +51,7 @@ async function startClient (t: Test) {
       t.teardown(() => this.terminate())
     }
   }
-  const [, program = ''] = /```js\n([^]*?)```/.exec(PAGE) ?? []
+  const [, program = ''] = /```js\n([^]*?)```/.exec(RECIPE) ?? []
   const say = runInNewContext(`${program}say`, {
     WebSocket: ProxiedSocket,
     crypto,

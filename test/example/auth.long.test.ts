@@ -10,7 +10,7 @@ void t.test('the login page connects, stays logged in, and returns to the form a
 }, async (t) => {
   const { app, http } = await startPlugin(t, 'recipes/auth', {
     options: { secret: 'a secret of more than 32 characters', checkPassword: async () => true },
-    prepare: servePage(FORM, bundle(findCodeBlock('docs/guides/authentication.md', '[login.ts]')))
+    prepare: servePage(FORM, bundle(findCodeBlock('example/recipes/login.md', '[login.ts]')))
   })
   const addresses = () => [...app.websock.connections].map(({ ref }) => ref.address)
   const { page } = await openPage(t, http('/'))

@@ -9,7 +9,7 @@ import {
   type AnyClient, type PluginSetup
 } from './helpers.ts'
 
-const GUIDE = 'docs/guides/message-history.md'
+const GUIDE = 'example/recipes/unsent-messages.md'
 const LOBBY = { event: 'open', room: 'lobby' }
 const skip = skipWithout('chromium')
 

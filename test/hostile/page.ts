@@ -29,7 +29,7 @@ const INTRO = [
   ''
 ]
 
-/** Builds results.md. docs/deployment/security.md has the first table. */
+/** Builds results.md. */
 export async function buildPage (attack: (kind: ServerKind) => Promise<Report>): Promise<string> {
   const reports: Report[] = []
   for (const [kind] of SERVERS) reports.push(await attack(kind))

@@ -30,7 +30,8 @@ export interface ReplyContext<Reply, State> extends JoinContext<Reply, State> {
    * connection handles other messages meanwhile, so their replies can overtake this one. The task
    * counts towards `maxTasks`, and `state` takes effect immediately.
    *
-   * A task must authorize before it subscribes: a later failure does not undo its subscriptions.
+   * Do not subscribe in the task. Its failure undoes only the subscriptions that it made before its
+   * first `await`, and the failure of another request can undo the later ones.
    *
    * @example
    * report: ({ month }, _state, ws) => ws.replyLater((signal) => db.report(month, { signal }))

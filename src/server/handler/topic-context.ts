@@ -26,7 +26,7 @@ export interface AppendOptions {
 /** The methods of `ws` for topics, message history and presence. */
 export interface TopicContext<in Send, in Info> {
   /**
-   * Subscribes this connection to a topic. Broadcasts are sent to its client, and publications
+   * Subscribes this connection to a topic. Broadcasts are sent to its client, and published infos
    * arrive in `handleInfo`. Subscribing twice has no further effect, and the subscription ends
    * with the connection.
    *
