@@ -1,4 +1,4 @@
-import type { RouteStats, WebsockStats } from '../server/telemetry/stats.ts'
+import type { ProcedureStats, RouteStats, WebsockStats } from '../server/telemetry/stats.ts'
 
 type Sample = readonly [value: number, ...labels: string[]]
 
@@ -18,8 +18,8 @@ type Counts = Readonly<Record<string, number>>
 
 /*
  * Every metric, named by the conventions of Prometheus: `_total` for counters, base units. Label
- * values are bounded: declared routes, close codes, error codes, names of callbacks, and the
- * request kinds of the schema.
+ * values are bounded: declared routes, close codes, error codes, names of callbacks, the
+ * request kinds of the schema, and the paths of procedures.
  * test/docs/reference.test.ts checks that the documentation lists each of them.
  */
 export const METRICS: readonly Metric[] = [
@@ -81,6 +81,13 @@ export const METRICS: readonly Metric[] = [
   joinMetric('joins', 'Active joins', ({ active }) => active),
   joinMetric('joins_ended_total', 'Ended joins, by reason: left, revoked, closed',
     ({ ended }) => ended, 'reason'),
+  procedureMetric('procedure_calls_total', 'Started calls of procedures', ({ calls }) => calls),
+  procedureMetric('procedure_calls_active', 'Calls without a reply so far, such as open streams',
+    ({ active }) => active),
+  procedureMetric('procedure_seconds_total', 'Time from the start of calls to their replies',
+    ({ ms }) => ms / 1000),
+  procedureMetric('procedure_failures_total', 'Server errors in procedures and their cleanups',
+    ({ failures }) => failures),
   metric('topics', 'Topics with subscribers', [], ({ topics }) => [[topics]]),
   metric('subscriptions', 'Subscriptions to topics', [],
     ({ subscriptions }) => [[subscriptions]]),
@@ -164,6 +171,17 @@ function joinMetric (
   return metric(name, help, ['route', 'kind', ...labels], ({ routes }) =>
     entriesOf(routes).flatMap(([route, { joins = {} }]) =>
       entriesOf(joins).flatMap(([kind, stats]) => samplesOf(read(stats), route, kind))))
+}
+
+function procedureMetric (
+  name: string,
+  help: string,
+  read: (procedure: ProcedureStats) => number
+): Metric {
+  return metric(name, help, ['route', 'procedure', 'procedure_kind'], ({ routes }) =>
+    entriesOf(routes).flatMap(([route, { procedures = {} }]) =>
+      entriesOf(procedures).flatMap(([path, stats]) =>
+        samplesOf(read(stats), route, path, stats.kind))))
 }
 
 /**

@@ -12,7 +12,7 @@ import Fastify from 'fastify'
 import { once } from 'node:events'
 import { setTimeout as wait } from 'node:timers/promises'
 import { WebSocket } from 'ws'
-import websock from 'fastify-websock'
+import websock, { createProcedure } from 'fastify-websock'
 import { connect } from 'fastify-websock/testing'
 
 const app = Fastify()
@@ -62,6 +62,31 @@ const client = await connect(app, '/shop', { timeoutMs: 60_000 })
 await client.request({ event: 'works' })
 await client.request({ event: 'declines' }).catch(() => {})
 await client.request({ event: 'failsLater' }).catch(() => {})
+await client.close()
+`
+
+const PROCEDURES = `
+const procedure = createProcedure()
+async function query (name) {
+  await wait(1)
+  trace.getTracer('app').startSpan(name).end()
+}
+const procedures = {
+  get: procedure.query({ handler: () => query('select') }),
+  move: procedure.mutation({ handler: () => query('update') }),
+  tail: procedure.stream({
+    async * handler () {
+      yield 1
+      await query('fetch')
+      throw new Error('no cursor')
+    }
+  })
+}
+app.get('/api', { websocketHandler: { guard () {}, procedures } })
+const client = await connect(app, '/api', { timeoutMs: 60_000 })
+await client.request({ $call: 'get' })
+await client.request({ $call: 'move' })
+await client.request({ $call: 'tail', kind: 'stream' }).catch(() => {})
 await client.close()
 `
 
@@ -144,4 +169,18 @@ void t.test('each request is a child span that records the error of its reply', 
   for (const { parent } of requests) {
     t.equal(spans.find(({ id }) => id === parent)?.name, 'handleIn /shop')
   }
+})
+
+void t.test('the span of a procedure is the parent of the spans in its handler', async (t) => {
+  const spans = await runWithRecipe(t, PROCEDURES)
+  const calls = spans.filter(({ attributes }) => 'websocket.procedure.kind' in attributes)
+  const summaries = calls.map(({ id, name, attributes, exceptions }) => {
+    const children = spans.filter(({ parent }) => parent === id).map((child) => child.name)
+    return [name, attributes['websocket.procedure.kind'], children, exceptions]
+  })
+  t.strictSame(summaries, [
+    ['get /api', 'query', ['select'], []],
+    ['move /api', 'mutation', ['update'], []],
+    ['tail /api', 'stream', ['fetch'], ['no cursor']]
+  ])
 })

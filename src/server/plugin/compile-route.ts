@@ -69,7 +69,7 @@ function buildFor (
   const shared = buildShared(route, plugin)
   const meter = shared.telemetry.requests
   for (const kind of schemas.kinds ?? []) meter.declare(kind.name, kind.isJoin)
-  for (const [path, { kind }] of procedures ?? []) meter.declare(path, kind === 'join', true)
+  for (const [path, { kind }] of procedures ?? []) meter.declare(path, kind === 'join', kind)
   const hashOf = (schema: object | undefined): () => string =>
     buildSchemaHash(instance, schema, compilers.isJsonSchema(schema ?? {}))
   const schemaHash = hashOf(send)

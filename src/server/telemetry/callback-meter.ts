@@ -5,10 +5,11 @@ const TIMED_PER_SECOND = 256
 /** Above that, one call in this many is timed. Must be a power of two. */
 const SAMPLE_INTERVAL = 64
 
-const UNTIMED = 0
+/** The token of a call that is not timed. */
+export const UNTIMED = 0
 
 /**
- * Counts and times the calls of one callback on one route.
+ * Counts and times the calls of one callback or procedure on one route.
  *
  * Reading the clock twice can take longer than a small callback, so frequent calls are sampled.
  * `ms` is exact up to TIMED_PER_SECOND calls per second, and an unbiased estimate above that.

@@ -1,7 +1,7 @@
 import type { OutgoingFrame } from '../../../wire/frame.ts'
 import type { ReplyProblem } from '../../../wire/reply.ts'
 import { writeLog, type Log } from '../../log.ts'
-import type { RequestStartMessage } from '../../telemetry/channels.ts'
+import { channels, type RequestStartMessage } from '../../telemetry/channels.ts'
 import type { RequestOutcome } from '../../telemetry/request-meter.ts'
 import type { ConnectionCore } from '../core.ts'
 import { applyPresenceLimit, describeFailure, genericProblem, type Failure } from './problem.ts'
@@ -33,12 +33,15 @@ export class Exchange {
     this.#connection = connection
     this.#encoder = encoder
     const { id, route, telemetry } = connection
-    this.#metered = telemetry.requests.started(id, route.server, header.kind, header.isJoin)
+    this.#metered = telemetry.requests.started(id, route.server, header)
   }
 
   get isAnswered (): boolean { return this.#isAnswered }
 
   sendResult (frame: OutgoingFrame): void { this.#send(frame, SUCCESS) }
+
+  /** Runs a procedure with the stores that a tracer has bound to `procedure:run`. */
+  trace (run: () => unknown): unknown { return channels.procedureRun.runStores(this.#metered, run) }
 
   /** Counts a join as active, until `RequestMeter.joinEnded` is called with the same object. */
   countJoined (join: object): void {
