@@ -55,7 +55,7 @@ void t.test('a client that reads survives a burst that spans many turns', async 
   t.strictSame(seen.reasons, [])
 })
 
-void t.test('a client that does not read is closed after a burst, without more infos', async (t) => {
+void t.test('a client that does not read is closed after a single burst', async (t) => {
   const { seen, publish } = await connectViewer(t)
   publish(20)
   await until(() => seen.reasons.length > 0)

@@ -4,6 +4,7 @@ import { createCipheriv } from 'node:crypto'
 import type { Socket } from 'node:net'
 import t from 'tap'
 import type { TerminateReason, WebsocketContext, WebsocketOptions } from '../../src/index.ts'
+import { TEXT_PING } from '../../src/wire/text-ping.ts'
 import { connect, type Client, type Data } from '../helpers/client.ts'
 import { KIB, MIB } from '../helpers/memory.ts'
 import { FUZZ_SEED, pick, randomFrom } from '../helpers/random.ts'
@@ -160,6 +161,17 @@ void t.test('a close frame follows the messages that are being compressed', asyn
   ws.close(4000)
   t.equal(await findWrong(client, [textOf(1), 'between', textOf(2)]), -1)
   t.equal((await client.closed).code, 4000)
+})
+
+void t.test('a large compressed message is announced to a client that pings', async (t) => {
+  const { open } = await start(t)
+  const { client, ws } = await open()
+  t.equal(await client.ask(TEXT_PING), TEXT_PING)
+  ws.send([noiseOf(100 * KIB), 'last'])
+  await until(() => client.received.includes('last'))
+  const [, ...announcement] = client.received.slice(0, -2)
+  t.strictSame(new Set(announcement), new Set([TEXT_PING]))
+  t.equal(client.received.at(-2)?.length, 100 * KIB)
 })
 
 void t.test('ws.drained() waits for the compression', async (t) => {

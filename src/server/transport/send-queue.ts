@@ -369,8 +369,8 @@ export class SendQueue implements BatchWriter, TickTask {
   }
 
   /**
-   * Returns true if more than `maxBufferedBytes` are in the socket or being compressed. May flush to
-   * find out, and notifies the owner when the peer becomes slow.
+   * Returns true if more than `maxBufferedBytes` are in the socket or being compressed. May flush
+   * to find out, and notifies the owner when the peer becomes slow.
    */
   #checkOverLimit (): boolean {
     const { maxBufferedBytes } = this.#owner.limits
