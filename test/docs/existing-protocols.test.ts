@@ -63,7 +63,8 @@ const USES: Readonly<Record<string, (t: Test, open: Open) => Promise<void>>> = {
   }
 }
 
-const page = readPage('docs/guides/existing-protocols.md')
+const [serverSide] = readPage('docs/guides/existing-protocols.md').split('## Correlating responses')
+const page = serverSide + readPage('example/recipes/adapters.md')
 const fragment = readFileSync(join(__dirname, 'fragments/route.txt'), 'utf8')
 const sections = [...page.matchAll(/^## (.+)$[^]*?^```ts route\n([^]*?)^```$/gm)]
 

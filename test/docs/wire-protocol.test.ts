@@ -86,10 +86,10 @@ void t.test('the minimal client reports an error reply', async (t) => {
   t.strictSame(printed, ['joined', 'failed: EMPTY'])
 })
 
-void t.test("the server sends the replies of the page's first exchange", async (t) => {
+void t.test("the server sends the replies of the page's exchange with `replies`", async (t) => {
   const { app } = await startServer(t, (app) => app.get('/', storeRoute))
   const client = await connect(app, '/', { codec: 'raw', timeoutMs: 20_000 })
-  const [, exchange = ''] = /```text\n([^]*?)```/.exec(PAGE) ?? []
+  const [, exchange = ''] = /^## Routes with[^]*?```text\n([^]*?)```/m.exec(PAGE) ?? []
   const lines = exchange.trim().split('\n')
   t.equal(lines.length, 4)
   for (const line of lines) {
