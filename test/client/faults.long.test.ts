@@ -19,6 +19,8 @@ interface Plan {
   /** The number of answers to wait for, and the pause after each. */
   readonly answers: number
   readonly pauseMs?: number
+  /** Counts only the answers after a connection has ended, however late the test ends it. */
+  readonly awaitsEnd?: boolean
   readonly pingMs?: number
   /** A URL that returns a fresh token for each attempt. */
   readonly tokens?: string
@@ -92,6 +94,7 @@ async function converse (
     } catch (error) {
       outcome.failed.push((error as { code: string }).code)
     }
+    if (plan.awaitsEnd === true && outcome.ends.length === 0) outcome.answered.length = 0
     await new Promise((resolve) => setTimeout(resolve, plan.pauseMs ?? 10))
   }
   const { closed } = outcome
@@ -155,7 +158,8 @@ const cases: Record<string, (t: Test, run: Run) => Promise<void>> = {
   async 'reconnects when the server process is frozen' (t, run) {
     const server = await startServerProcess(t, 'client-server.js')
     const proxy = await startProxy(t, server.port)
-    const outcome = run({ url: `ws://127.0.0.1:${proxy.port}/ask`, answers: 20, pingMs: 100 })
+    const url = `ws://127.0.0.1:${proxy.port}/ask`
+    const outcome = run({ url, answers: 20, awaitsEnd: true, pingMs: 100 })
     await server.next('asked')
     server.child.kill('SIGSTOP')
     // The client has dropped its first connection, which the frozen server has not noticed.
