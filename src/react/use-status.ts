@@ -3,7 +3,9 @@ import type { ClientState } from '../client/index.ts'
 
 /** The members of a client that do not depend on its contract. */
 interface StatusSource {
+  /** Calls the listener after each change of the connection state. */
   readonly subscribe: (listener: () => void) => () => void
+  /** Returns the connection state. */
   readonly getSnapshot: () => ClientState
 }
 

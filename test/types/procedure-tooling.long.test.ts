@@ -70,6 +70,39 @@ void t.test('a handler suggests `procedures`', async (t) => {
   t.ok(suggested?.entries.some(({ name }) => name === 'procedures'))
 })
 
+// ── Projects that emit declarations
+
+const EXPORTS = `
+import Fastify from 'fastify'
+import {
+  createCaller, createProcedure, defineWebsocketRoute, typed, type ContractOf
+} from 'fastify-websock'
+import { connect, createApi } from 'fastify-websock/client'
+
+export const procedure = createProcedure<{ State: { user: string } }>()
+export const member = procedure.use(() => ({ role: 1 })).errors({ GONE: typed<Date>() })
+export const procedures = { role: member.query({ handler: (_input, call) => call.context.role }) }
+export const route = defineWebsocketRoute({
+  websocketHandler: { init: (_args, ws) => ws.ok({ user: 'ann' }), procedures }
+})
+export const api = createApi(connect<ContractOf<typeof route>>(''))
+export const caller = createCaller(procedures, { server: Fastify(), state: { user: 'ann' } })
+`
+
+void t.test("an app's exports can be declared with the package's public types", async (t) => {
+  const path = join(__dirname, 'sample-exports.ts')
+  const options = { ...OPTIONS, noEmit: false, declaration: true, emitDeclarationOnly: true }
+  const { program } = compile([], options, new Map([[path, EXPORTS]]))
+  let declarations = ''
+  const { diagnostics } = program.emit(program.getSourceFile(path), (_name, text) => {
+    declarations = text
+  })
+  t.strictSame(diagnostics.map(({ messageText }) => messageText), [])
+  t.match(declarations, /export declare const caller/)
+  // In an installed package, a path into `dist` would be an error.
+  t.strictSame(declarations.match(/import\("\..*?"\)\.\w+/g), null)
+})
+
 // ── Growth
 
 void t.test('instantiations grow linearly from 10 to 300 procedures', async (t) => {
