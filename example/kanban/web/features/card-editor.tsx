@@ -48,7 +48,6 @@ export function CardEditor ({ board, card, onDone }: CardEditorProps) {
           <button onClick={() => lock.rejoin()}>Try again</button>
         </div>
       )}
-      {conflict && <Conflict current={conflict} />}
       <CardForm
         initial={original}
         members={board.members}
@@ -57,7 +56,9 @@ export function CardEditor ({ board, card, onDone }: CardEditorProps) {
         canSubmit={lock.status === 'live' && !update.isPending}
         onSubmit={handleSubmit}
         onCancel={onDone}
-      />
+      >
+        {conflict && <Conflict current={conflict} />}
+      </CardForm>
     </>
   )
 }

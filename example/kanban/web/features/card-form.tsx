@@ -1,4 +1,4 @@
-import { useEffect, useRef, useState, type FormEvent } from 'react'
+import { useEffect, useRef, useState, type FormEvent, type ReactNode } from 'react'
 import { LABELS } from '../../shared/board.ts'
 import { MAX_INPUT_LENGTH } from '../../shared/limits.ts'
 import { USER_IDS, USER_NAMES } from '../../shared/users.ts'
@@ -16,10 +16,12 @@ interface CardFormProps {
   canSubmit: boolean
   onSubmit: (fields: CardFields) => void
   onCancel: () => void
+  /** Shown directly above the buttons, where it is in view on a small screen too. */
+  children?: ReactNode
 }
 
 export function CardForm (props: CardFormProps) {
-  const { initial, members, error, submitLabel, canSubmit, onSubmit, onCancel } = props
+  const { initial, members, error, submitLabel, canSubmit, onSubmit, onCancel, children } = props
   const [title, setTitle] = useState(initial.title)
   const [description, setDescription] = useState(initial.description)
   const [label, setLabel] = useState(initial.label)
@@ -100,6 +102,7 @@ export function CardForm (props: CardFormProps) {
         </Field>
       </div>
       {fieldErrors.size === 0 && <ErrorNotice error={error} />}
+      {children}
       <div className='actions'>
         <button className='primary' aria-disabled={!canSubmit}>{submitLabel}</button>
         <button type='button' className='quiet' onClick={onCancel}>Cancel</button>
