@@ -97,7 +97,7 @@ void t.test('streams wait for a client that does not read, and stop when cancell
   t.strictSame([replies.length, logs], [20, []])
 })
 
-void t.test('a message that cannot be sent fails the stream, and closes its generator', async (t) => {
+void t.test('an unsendable message fails the stream, and closes its generator', async (t) => {
   const { count, seen } = buildCounter(undefined, { message: z.number().max(1) })
   const { peer, logs } = await start(t, { count }, { zod: true })
   peer.stream('count', 1)
@@ -105,6 +105,15 @@ void t.test('a message that cannot be sent fails the stream, and closes its gene
   await until(() => seen.events.length === 2)
   t.strictSame(seen.events, ['finally', 'cleaned'])
   t.match(logs, [{ procedure: 'count', err: { message: /the message of `count`/ } }])
+})
+
+void t.test("with slowPeer: 'drop', a stream ends normally after a large message", async (t) => {
+  const size = 20_000_000
+  const rows = procedure.stream({ async * handler () { yield 'x'.repeat(size) } })
+  const { peer } = await start(t, { rows }, { options: { slowPeer: 'drop' } })
+  peer.stream('rows', 1)
+  const [message, end] = await peer.take(2)
+  t.strictSame([message.$message.length, end], [size, { $reply: 1 }])
 })
 
 void t.test('a handler that returns no async iterable fails with a clear error', async (t) => {

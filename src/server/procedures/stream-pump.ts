@@ -42,13 +42,11 @@ export class StreamPump {
     const iterator = this.#iterator = messages[Symbol.asyncIterator]()
     while (!call.hasEnded) {
       const { done, value } = await iterator.next()
-      if (done === true) {
-        this.#iterator = undefined
-        return
-      }
+      if (done === true) this.#iterator = undefined
       if (call.hasWaits) await call.awaitWaits()
+      // The end of the stream needs room too.
       while (!call.hasEnded && !queue.isReady) await this.#awaitSocket()
-      if (call.hasEnded) return
+      if (call.hasEnded || done === true) return
       sendOrClose(this.#connection, call.procedure.encoder.message(call.ref, value))
       this.#sent++
       // A generator that awaits nothing would otherwise starve the event loop.
