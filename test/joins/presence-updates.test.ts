@@ -27,7 +27,7 @@ const metasOf = (websock: Websock): unknown[] => websock.presence('room').map(({
 
 for (const event of ['update', 'hint']) {
   for (const ending of ['left', 'revoked']) {
-    void t.test(`an entry that \`${event}\` has changed ends with its ${ending} join`, async (t) => {
+    void t.test(`an entry changed by \`${event}\` ends with its ${ending} join`, async (t) => {
       const { peer, websock } = await startRoom(t)
       await peer.ask({ event: 'enter', ref: 1, meta: 'active' })
       peer.send({ event, meta: 'away' })

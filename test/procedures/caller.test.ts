@@ -22,9 +22,10 @@ async function startCaller (t: Teardown, procedures: object, state?: unknown) {
 
 void t.test('input and output are the values that a client would send and get', async (t) => {
   const at = new Date(0)
+  const output = z.object({ at: z.date() })
   const { caller } = await startCaller(t, {
     echo: procedure.query({ input: typed(), handler: (input) => ({ input, url: new URL('a:b') }) }),
-    strip: procedure.query({ output: z.object({ at: z.date() }), handler: () => ({ at, hidden: 1 }) })
+    strip: procedure.query({ output, handler: () => ({ at, hidden: 1 }) })
   })
   t.strictSame(await caller.echo({ at, absent: undefined }), { input: { at }, url: 'a:b' })
   t.strictSame(await caller.strip(), { at })
@@ -41,7 +42,8 @@ void t.test('a call has no connection, and settles after its cleanups', async (t
     }
   })
   const { caller, create, logs } = await startCaller(t, { save }, 1)
-  t.strictSame([await caller.save(undefined, { ref: 'a' }), events], [['none', 'a', 1], ['cleaned']])
+  t.strictSame(await caller.save(undefined, { ref: 'a' }), ['none', 'a', 1])
+  t.strictSame(events, ['cleaned'])
   t.strictSame([(await caller.save())[2], (await create().save())[2]], [2, 1], 'each has its state')
   t.match(logs[0], { callback: 'call.defer', procedure: 'save' })
 })
@@ -63,8 +65,8 @@ void t.test('invalid input and declared errors become a ReplyError, and others s
     handler (isFull, { error }) { throw isFull ? error('FULL', { limit: 5, hidden: 1 }) : bug }
   })
   const { caller } = await startCaller(t, { cards: { move } })
-  const [invalid, declared, other] =
-    await Promise.all([1, true, false].map((input) => caller.cards.move(input).catch((e: Error) => e)))
+  const errorOf = (input: unknown) => caller.cards.move(input).catch((error: Error) => error)
+  const [invalid, declared, other] = await Promise.all([1, true, false].map(errorOf))
   t.ok(invalid instanceof ReplyError && declared instanceof ReplyError)
   t.match(invalid, { statusCode: 400, procedure: 'cards.move', issues: [{ path: [] }] })
   t.strictSame([declared.code, declared.data], ['FULL', { limit: 5 }])
@@ -73,7 +75,8 @@ void t.test('invalid input and declared errors become a ReplyError, and others s
 
 void t.test('schemas are compiled at the first call, once per server', async (t) => {
   const input = z.string()
-  const { create, compiled } = await startCaller(t, { get: procedure.query({ input, handler () {} }) })
+  const get = procedure.query({ input, handler () {} })
+  const { create, compiled } = await startCaller(t, { get })
   const count = (): number => compiled.filter((schema) => schema === input).length
   t.equal(count(), 0)
   await create().get('a')

@@ -17,7 +17,8 @@ for (const [name, produce] of Object.entries(INVALID_RETURNS)) {
   void t.test(`middleware that returns ${name} fails the call with 500`, async (t) => {
     const save = procedure.use((_input, call) => produce(call))
       .mutation({ handler: () => t.fail('the handler has run') })
-    const { peer, logs } = await start(t, { save }, { handler: { mapError: () => statusError(400) } })
+    const mapError = (): Error => statusError(400)
+    const { peer, logs } = await start(t, { save }, { handler: { mapError } })
     t.equal(brief(await peer.ask('save')), 'save 500')
     t.equal(logs.at(-1)?.err?.code, 'FST_WEBSOCK_INVALID_STEP')
   })
@@ -28,7 +29,8 @@ void t.test('middleware adds to the context, in order', async (t) => {
     .use(() => ({ a: 1, b: 1 }))
     .use(async (_input, { context }) => ({ b: context.a + 1 }))
     .use(() => {})
-  const { peer } = await start(t, { get: builder.query({ handler: (_input, call) => call.context }) })
+  const get = builder.query({ handler: (_input, call) => call.context })
+  const { peer } = await start(t, { get })
   t.strictSame((await peer.ask('get')).result, { a: 1, b: 2 })
 })
 
@@ -89,7 +91,8 @@ void t.test('invalid input gets 400 with its issues, and a throwing validator 50
     slow: procedure.mutation({ input: z.string().refine(async () => true), handler })
   }, { zod: true })
   const { error } = await peer.ask('save', { tags: Array(60).fill(1) })
-  t.strictSame([error.statusCode, error.issues.length, error.issues[1].path], [400, 50, ['tags', '1']])
+  t.strictSame([error.statusCode, error.issues.length], [400, 50])
+  t.strictSame(error.issues[1].path, ['tags', '1'])
   t.equal(brief(await peer.ask('slow', 'text')), 'slow 500')
   t.match(logs, [{ procedure: 'slow' }])
 })
@@ -102,7 +105,8 @@ void t.test('only a declared code sends data, and only data that fits its schema
       handler ({ code, data }) { throw statusError(409, { code, data }) }
     })
   }, { zod: true })
-  const errorOf = async (code: string, data: object) => (await peer.ask('move', { code, data })).error
+  const errorOf = async (code: string, data: object) =>
+    (await peer.ask('move', { code, data })).error
   t.strictSame((await errorOf('FULL', { limit: 5, secret: 1 })).data, { limit: 5 })
   t.strictSame(await errorOf('OTHER', { secret: 1 }), {
     statusCode: 409, code: 'OTHER', message: 'rejected'
@@ -114,7 +118,9 @@ void t.test('only a declared code sends data, and only data that fits its schema
 void t.test('dates round-trip, and $dates names no field that the schema hides', async (t) => {
   const Dated = z.object({ at: z.date() })
   const { peer } = await start(t, {
-    echo: procedure.query({ input: Dated, output: Dated, handler: ({ at }) => ({ at, hidden: at }) })
+    echo: procedure.query({
+      input: Dated, output: Dated, handler: ({ at }) => ({ at, hidden: at })
+    })
   }, { zod: true })
   const at = new Date(0).toISOString()
   const $dates = { input: { at: 1, toString: { name: 1 }, deep: { deeper: 1 } }, ref: 1 }
@@ -147,7 +153,9 @@ void t.test('an ordinary message cannot forge the fields of a call', async (t) =
 void t.test('with a batching codec, a cancel in the same frame is applied early', async (t) => {
   const codec = { opcode: 'binary', encode, decodeAll: (data: Uint8Array) => decode(data) as [] }
   const { peer } = await start(t, {
-    wait: procedure.mutation({ handler: (_input, { signal }) => aborted(signal).then(() => 'done') })
+    wait: procedure.mutation({
+      handler: (_input, { signal }) => aborted(signal).then(() => 'done')
+    })
   }, { options: { codec } as never })
   peer.send(encode([{ $call: 'wait', ref: 1 }, { $leave: 1 }]))
   t.strictSame(decode(await peer.client.next() as Buffer), { $reply: 1, result: 'done' })

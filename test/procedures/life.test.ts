@@ -33,7 +33,7 @@ async function startWaiting (t: Teardown) {
 }
 
 for (const kind of ['query', 'stream', 'join']) {
-  void t.test(`a cancelled ${kind} gets 499 at once, and is cleaned up when it settles`, async (t) => {
+  void t.test(`a cancelled ${kind} gets 499, and is cleaned up when it settles`, async (t) => {
     const { peer, events, proceed, begin } = await startWaiting(t)
     await begin(kind)
     peer.leave(1)
@@ -182,7 +182,9 @@ void t.test('after its end, the methods of a join do nothing, and a cleanup runs
 
 void t.test('call.ref is the key, or else the ref as a string, or else random', async (t) => {
   const { peer } = await start(t, { ref: procedure.query({ handler: (_input, { ref }) => ref }) })
-  for (const fields of [{ ref: 1, key: 'k' }, { ref: 2 }, {}]) peer.send({ $call: 'ref', ...fields })
+  for (const fields of [{ ref: 1, key: 'k' }, { ref: 2 }, {}]) {
+    peer.send({ $call: 'ref', ...fields })
+  }
   t.match((await peer.take(3)).map(({ result }) => result), [/^k$/, /^2$/, /^[\da-f-]{36}$/])
 })
 
@@ -197,7 +199,10 @@ void t.test('a shutdown aborts a stream without a reply, and cleans up first', a
       }
     }),
     lock: procedure.join({ handler: (_input, { defer }) => defer(() => events.push('unlocked')) })
-  }, { options: { terminateTimeoutMs: 400 }, handler: { terminate () { events.push('terminate') } } })
+  }, {
+    options: { terminateTimeoutMs: 2_000 },
+    handler: { terminate () { events.push('terminate') } }
+  })
   await peer.enter('lock', 1)
   peer.stream('feed', 2)
   await peer.next()

@@ -25,7 +25,7 @@ const AFTER_ABORT: Record<string, [create: (reason: unknown) => unknown, entries
 }
 
 for (const [name, [create, entries]] of Object.entries(AFTER_ABORT)) {
-  void t.test(`after an abort, ${name} is ${entries === 0 ? 'not logged' : 'logged once'}`, async (t) => {
+  void t.test(`after an abort, ${name} is logged ${entries} times in all`, async (t) => {
     const get = procedure.query({
       async handler (_input, { signal }) {
         await aborted(signal)
@@ -70,7 +70,8 @@ void t.test('a call that has waited for a slot runs in the context of its callba
     }
   })
   const guard = ({ input }: any): void => storage.enterWith(input)
-  const { peer } = await start(t, { get }, { options: { maxConcurrentCalls: 1 }, handler: { guard } })
+  const options = { maxConcurrentCalls: 1 }
+  const { peer } = await start(t, { get }, { options, handler: { guard } })
   for (const ref of 'ab') peer.call('get', ref, ref)
   await peer.rest()
   proceed.open()

@@ -15,7 +15,8 @@ void t.test('calls start in order, and only serial ones hold the mailbox', async
     concurrent: procedure.mutation({ handler, concurrent: true }),
     mutation: procedure.mutation({ handler })
   })
-  for (const [ref, path] of ['query', 'concurrent', 'mutation', 'query'].entries()) peer.call(path, ref)
+  const paths = ['query', 'concurrent', 'mutation', 'query']
+  for (const [ref, path] of paths.entries()) peer.call(path, ref)
   await until(() => started.length === 3)
   peer.leave(2)
   await turns()
@@ -123,7 +124,10 @@ void t.test('when a callback outlasts the closing, cleanups start before termina
   const { peer } = await start(t, {
     lock: procedure.join({ handler: (_input, { defer }) => defer(() => events.push('unlocked')) }),
     hang: procedure.mutation({ handler: () => new Promise(() => {}) })
-  }, { options: { terminateTimeoutMs: 30 }, handler: { terminate () { events.push('terminate') } } })
+  }, {
+    options: { terminateTimeoutMs: 30 },
+    handler: { terminate () { events.push('terminate') } }
+  })
   await peer.enter('lock', 1)
   peer.call('hang', 2)
   peer.client.close()
@@ -155,12 +159,14 @@ void t.test('setState takes effect only with a result', async (t) => {
   peer.call('query', 2)
   t.strictSame(await peer.rest(), ['set ok', 'failed 409', 'unsendable 500', '1 403', '2 500'])
   t.equal((await peer.ask('state')).result, 'set')
-  t.strictSame(logs.map(({ err }) => err?.code), ['FST_WEBSOCK_UNSENDABLE', 'FST_WEBSOCK_INVALID_CALL'])
+  t.strictSame(logs.map(({ err }) => err?.code), [
+    'FST_WEBSOCK_UNSENDABLE', 'FST_WEBSOCK_INVALID_CALL'
+  ])
 })
 
 const LINES = topic<{ Message: object }>('lines', { keep: { messages: 10, ms: 60_000 } })
 
-void t.test('a reply waits for a follow that is not awaited, and the replay follows it', async (t) => {
+void t.test('a reply waits for an unawaited follow, and precedes the replay', async (t) => {
   const { peer, websock } = await start(t, {
     log: procedure.join({
       message: typed(),

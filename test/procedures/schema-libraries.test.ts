@@ -113,7 +113,8 @@ const WORKING: Record<string, Setup> = {
     schemas: { input: Zod.nullable(), output: Zod }
   },
   'a schema that throws for null': {
-    ...ZOD, schemas: { input: z.preprocess((data: any) => ({ id: data.id.trim() }), Zod), output: Zod }
+    ...ZOD,
+    schemas: { input: z.preprocess((data: any) => ({ id: data.id.trim() }), Zod), output: Zod }
   }
 }
 

@@ -6,6 +6,7 @@ import {
 } from '../helpers/server.ts'
 import { turns } from '../helpers/until.ts'
 
+type Kind = 'query' | 'mutation' | 'stream' | 'join'
 type Step = (input: any, call: any) => unknown
 
 interface Definition {
@@ -14,7 +15,7 @@ interface Definition {
 }
 
 /** A builder without types, for tests that misuse it on purpose. */
-interface Builder extends Record<'query' | 'mutation' | 'stream' | 'join', (it: Definition) => object> {
+interface Builder extends Record<Kind, (definition: Definition) => object> {
   use (middleware: Step): Builder
 }
 
@@ -38,7 +39,10 @@ export class Peer {
   next (): Promise<any> { return this.client.nextJson() }
 
   /** Starts a query or a mutation. */
-  call (path: string, ref: unknown, input?: unknown): void { this.send({ $call: path, ref, input }) }
+  call (path: string, ref: unknown, input?: unknown): void {
+    this.send({ $call: path, ref, input })
+  }
+
   join (path: string, ref: unknown, input?: unknown): void {
     this.send({ $call: path, kind: 'join', ref, input })
   }
@@ -126,4 +130,6 @@ export function statusError (statusCode: number, fields: object = {}): Error {
   return Object.assign(new Error('rejected'), { statusCode, ...fields })
 }
 
-export function messagesOf (logs: readonly LogLine[]): string[] { return logs.map(({ msg }) => msg) }
+export function messagesOf (logs: readonly LogLine[]): string[] {
+  return logs.map(({ msg }) => msg)
+}

@@ -10,7 +10,8 @@ const LINES = topic<{ Message: object }>('lines', { keep: { messages: 10, ms: 60
 
 void t.test('revokeOn delivers no broadcasts, and ignores endJoins', async (t) => {
   const guarded = procedure.use((_input, { revokeOn }) => revokeOn('access'))
-  const { peer, websock } = await start(t, { room: guarded.join({ message: typed(), handler () {} }) })
+  const room = guarded.join({ message: typed(), handler () {} })
+  const { peer, websock } = await start(t, { room })
   t.match(await peer.enter('room', 1), { topics: { length: 0 } })
   websock.broadcast('access', 'private')
   await websock.endJoins('access')
@@ -89,14 +90,17 @@ void t.test('maxSubscriptions is one count for the route and all procedures', as
 })
 
 void t.test('a broadcast that one schema rejects ends only the joins of that one', async (t) => {
-  const strict = procedure.join({ message: z.number(), handler: (_input, call) => call.subscribe('a') })
+  const strict = procedure.join({
+    message: z.number(), handler: (_input, call) => call.subscribe('a')
+  })
   const { peer, server, websock, logs } = await start(t, { room, strict }, { zod: true })
   const other = await connectPeer(t, server)
   await other.enter('room', 1, 'a')
   for (const ref of [1, 2]) {
     await peer.enter('strict', ref)
     websock.broadcast('a', 'text')
-    t.strictSame([await peer.rest(), await other.rest()], [[`${ref} ended 500`], ['broadcast "text"']])
+    t.strictSame(await peer.rest(), [`${ref} ended 500`])
+    t.strictSame(await other.rest(), ['broadcast "text"'])
   }
   t.strictSame(messagesOf(logs), ['a broadcast does not match the `message` of a join'])
   t.equal(logs[0]?.procedure, 'strict')
@@ -146,7 +150,7 @@ void t.test('a join above maxPresenceBytes gets 409', async (t) => {
   t.strictSame([brief(await peer.enter('online', 1)), logs], ['1 409', []])
 })
 
-void t.test('a connection has at most 16 listeners per topic, each until its join ends', async (t) => {
+void t.test('a connection has at most 16 listeners per topic at a time', async (t) => {
   let infos = 0
   const listener = { handleInfo () { infos++ } }
   const { peer, websock } = await start(t, {

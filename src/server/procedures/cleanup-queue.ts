@@ -44,14 +44,16 @@ export class CleanupQueue {
    * for. `isLast` is true if no message is left.
    */
   start (isLast: boolean): Promise<void> | undefined {
-    // A cleanup can end other calls, and so add to these lists.
-    while (this.#afterCallback.length > 0 || (isLast && this.#afterMailbox.length > 0)) {
-      const due = isLast ? [...this.#afterCallback, ...this.#afterMailbox] : this.#afterCallback
-      this.#afterCallback = []
-      if (isLast) this.#afterMailbox = []
-      for (const cleanup of due) this.#watch(cleanup, cleanup.run())
+    if (isLast && this.#afterMailbox.length > 0) {
+      this.#afterCallback = this.#afterCallback.concat(this.#afterMailbox)
+      this.#afterMailbox = []
     }
-    return this.#running
+    if (this.#afterCallback.length === 0) return this.#running
+    const due = this.#afterCallback
+    this.#afterCallback = []
+    for (const cleanup of due) this.#watch(cleanup, cleanup.run())
+    // A cleanup can end other calls, and so add more.
+    return this.start(isLast)
   }
 
   #watch ({ isSerial, report }: Cleanup, running: Promise<void>): void {

@@ -115,10 +115,11 @@ export class JoinHandle implements JoinMethods {
     const { route: { topics }, scopes } = this.#resources.connection
     const cursor = this.#cursor = scopes.cursors.open(call, topic, this.#subscriber)
     // A handler that then finds the job running must be sure to learn of its `endJoins`.
-    const hearsEnd = this.#resources.subscriberOf(FOLLOWERS).subscribe(call, topics.endTopicOf(topic))
+    const followers = this.#resources.subscriberOf(FOLLOWERS)
+    const confirmed = followers.subscribe(call, topics.endTopicOf(topic))
     const position = cursor.find(this.#since, last, topics.outageMs)
     this.#since = ''
-    const followed = Promise.all([position, hearsEnd]).then(
+    const followed = Promise.all([position, confirmed]).then(
       ([result]) => (this.#followed = result),
       (cause: unknown) => {
         call.revoke(Object.assign(new FST_WEBSOCK_HISTORY_UNAVAILABLE(topic.name), { cause }))

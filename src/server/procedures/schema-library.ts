@@ -30,9 +30,13 @@ export function checkValidator (schema: object, compilers: MessageCompilers): vo
   if (isJsonSchema(schema) && compilers.isJsonSchema(schema)) return
   const check = buildCheck(schema, compilers)
   const isForeign = isJsonSchema(schema)
-    ? alwaysCrashes(check) || ((schema as { type?: unknown }).type === 'object' && acceptsAll(check))
+    ? ignoresJsonSchema(check, schema)
     : ignoresStandardSchema(check, schema)
   if (isForeign) throw new TypeError(`the route's validator compiler ${ONE_LIBRARY}`)
+}
+
+function ignoresJsonSchema (check: Check, { type }: { readonly type?: unknown }): boolean {
+  return alwaysCrashes(check) || (type === 'object' && acceptsAll(check))
 }
 
 function ignoresStandardSchema (check: Check, schema: StandardSchema): boolean {

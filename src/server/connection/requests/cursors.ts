@@ -39,7 +39,7 @@ export class Cursors extends Holdings<Following> {
     return this.#all.some(({ value }) => value.cursor.isReplaying())
   }
 
-  /** Opens a cursor for a scope that has not ended. The group of `follower` encodes its messages. */
+  /** Opens a cursor for a scope that has not ended. The group of `follower` encodes for it. */
   open (scope: Scope, topic: KeptTopic, follower: TopicMember): Cursor {
     const { name } = topic
     const { limits: { maxSubscriptions }, route } = this.#connection

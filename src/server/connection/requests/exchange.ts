@@ -87,7 +87,7 @@ export class Exchange {
       return { frame: this.#encoder[type](this.header.ref, problem, error), problem }
     } catch (cause) {
       if (this.#procedure !== undefined && problem.statusCode !== 500) {
-        // Data that violates its schema turns the error into a 500, so the client's types stay true.
+        // Data that violates its schema makes it a 500, so that the client's types stay true.
         this.#connection.report(cause, 'procedure', this.#procedure)
         return this.#encodeFailure(type, genericProblem(500), undefined)
       }

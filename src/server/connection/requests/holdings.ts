@@ -68,7 +68,7 @@ export abstract class Holdings<Value> {
     this.onReleased(holding)
   }
 
-  /** Gives a holding to another scope. If that scope holds the key already, one of the two stays. */
+  /** Gives a holding to another scope. If that holds the key already, one of the two stays. */
   pass (holding: Holding<Value>, scope: Scope): void {
     const existing = this.find(scope, holding.key)
     if (existing !== undefined) {

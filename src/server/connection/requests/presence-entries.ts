@@ -44,7 +44,9 @@ export class PresenceEntries extends Holdings<Tracked> {
     this.add(scope, id, { topic, key, metaJson, version: ++this.#version, isUpdate })
   }
 
-  #owns (scope: Scope, id: string): boolean { return this.find(scope, id)?.value.isUpdate === false }
+  #owns (scope: Scope, id: string): boolean {
+    return this.find(scope, id)?.value.isUpdate === false
+  }
 
   #some (id: string, matches: (holding: Holding<Tracked>) => boolean): boolean {
     for (const holding of this.of(id)) if (matches(holding)) return true

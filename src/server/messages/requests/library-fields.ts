@@ -37,9 +37,9 @@ function describe (name: string, kind: RequestKind, isRequired: boolean): Librar
   const mistake = isRequired
     ? `it requires \`${name}\` for \`${pathOf(kind)}\`, but the library takes that field out ` +
       `before validation: remove \`${name}\` from the schema. The callback still receives it`
-    : `it declares \`${name}\` for \`${pathOf(kind)}\`, but that field is the library's: it is not ` +
-      'validated, and the callback receives the library\'s value. Rename the field if it is your ' +
-      'own, and otherwise remove it from the schema'
+    : `it declares \`${name}\` for \`${pathOf(kind)}\`, but that field belongs to the library. ` +
+      "It is not validated, and the callback receives the library's value. Rename the field if " +
+      'it is your own, and otherwise remove it from the schema'
   return { isRequired, mistake }
 }
 
