@@ -129,6 +129,16 @@ export const METRICS: readonly Metric[] = [
     ({ engine }) => engine?.backlog === undefined ? [] : [[engine.backlog, engine.name]], 'max')
 ]
 
+/** The metrics that exist only if a route has `longPolling`. */
+export const POLLING_METRICS: readonly Metric[] = [
+  routeMetric('transport_connections', 'Connections by transport: websocket, polling',
+    ({ transports }) => transports ?? {}, 'transport'),
+  metric('polling_responses_total', 'Responses to long polling requests, by HTTP status',
+    ['status'], ({ polling }) => samplesOf(polling?.responses ?? {})),
+  metric('polling_relayed_total', 'Long polling requests that were forwarded to another node', [],
+    ({ polling }) => [[polling?.relayed ?? 0]])
+]
+
 function metric (
   name: string,
   help: string,

@@ -8,7 +8,7 @@ import {
 } from '../server/errors.ts'
 import { ownOptions, resolveOptions, type OptionTable } from '../server/options/check.ts'
 import type { WebsockStats } from '../server/telemetry/stats.ts'
-import { METRICS, type Metric } from './descriptions.ts'
+import { METRICS, POLLING_METRICS, type Metric } from './descriptions.ts'
 
 /** The options of `websockMetrics`. */
 export interface WebsockMetricsOptions {
@@ -48,16 +48,26 @@ async function register (app: FastifyInstance, options: WebsockMetricsOptions): 
   const { registry, prefix } = resolveOptions(own, OPTIONS, 'of websockMetrics')
   if (!isRegistry(registry)) throw new FST_WEBSOCK_INVALID_REGISTRY(typeof registry)
   if (!app.hasDecorator('websock')) throw new FST_WEBSOCK_NOT_REGISTERED('of metrics')
-  const names = METRICS.map(({ name }) => prefix + name)
-  const taken = names.find((name) => registry.getSingleMetric(name) !== undefined)
-  if (taken !== undefined) throw new FST_WEBSOCK_METRIC_EXISTS(taken)
   const stats = oncePerTurn(() => app.websock.stats())
-  const created = METRICS.map((metric) => create(metric, registry, prefix, stats))
+  const created = new Map<string, Counter | Gauge>()
+  const add = (metrics: readonly Metric[]): void => {
+    const names = metrics.map(({ name }) => prefix + name)
+    const taken = names.find((name) => registry.getSingleMetric(name) !== undefined)
+    if (taken !== undefined) throw new FST_WEBSOCK_METRIC_EXISTS(taken)
+    for (const metric of metrics) {
+      created.set(prefix + metric.name, create(metric, registry, prefix, stats))
+    }
+  }
+  add(METRICS)
+  // The routes are known only now.
+  app.addHook('onReady', async () => {
+    if (app.websock.stats().polling !== undefined) add(POLLING_METRICS)
+  })
   app.addHook('onClose', async () => {
     // After a hot reload the registry may have the metrics of a newer app.
-    names.forEach((name, i) => {
-      if (registry.getSingleMetric(name) === created[i]) registry.removeSingleMetric(name)
-    })
+    for (const [name, metric] of created) {
+      if (registry.getSingleMetric(name) === metric) registry.removeSingleMetric(name)
+    }
   })
 }
 

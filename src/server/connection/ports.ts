@@ -3,7 +3,7 @@ import type { FastifyBaseLogger, FastifyInstance } from 'fastify'
 import type { ResolvedOptions } from '../options/options.ts'
 import type { PreparedMessage } from '../transport/prepared-message.ts'
 import type { AppIo } from '../transport/send-queue-owner.ts'
-import type { RouteTelemetry } from '../telemetry/telemetry.ts'
+import type { RouteTelemetry, TransportName } from '../telemetry/telemetry.ts'
 import type { Deflate } from '../protocol/deflate.ts'
 import type { OutgoingFrame } from '../../wire/frame.ts'
 import type { Position } from '../../wire/position.ts'
@@ -157,4 +157,6 @@ export interface ConnectionOptions {
    * option.
    */
   readonly key: string | undefined
+  /** Undefined on a route without `longPolling`. */
+  readonly transport: TransportName | undefined
 }

@@ -20,7 +20,8 @@ export const CONNECTION_LOG_FIELDS = [
   'code',
   'reason',
   'error',
-  'problem'
+  'problem',
+  'transport'
 ] as const
 
 /** A field name for the `connectionLogFields` option. */
@@ -40,7 +41,9 @@ export interface ConnectionLogOptions {
 /** Logs `websocket opened` at the `debug` level. */
 export function logOpening ({ id, route, options, limits }: ObservedConnection): void {
   if (limits.connectionLogLevel === 'silent') return
-  writeLog(() => options.log, 'debug', { websocket: id, route: route.url }, 'websocket opened')
+  const { transport } = options
+  const fields = { websocket: id, route: route.url, ...transport !== undefined && { transport } }
+  writeLog(() => options.log, 'debug', fields, 'websocket opened')
 }
 
 /** Logs `websocket closed` at the configured level. */
@@ -61,6 +64,7 @@ export function logEnd (
 /** Builds the summary of a closed connection, for the log and the diagnostics channel. */
 export function summarize (connection: ObservedConnection): ConnectionSummary {
   const { endReason: reason, closeFrame, openedAt, transport: { bytesRead, queue } } = connection
+  const { transport } = connection.options
   const problem = reason?.type === 'error' ? describeClientError(reason.error) : undefined
   return {
     type: reason?.type ?? 'error',
@@ -68,6 +72,7 @@ export function summarize (connection: ObservedConnection): ConnectionSummary {
     reason: closeFrame.reason,
     error: reason?.type === 'error' ? nameOf(reason.error) : undefined,
     ...problem !== undefined && { problem },
+    ...transport !== undefined && { transport },
     durationMs: Math.round(performance.now() - openedAt),
     messagesReceived: connection.messagesRead,
     messagesSent: queue.messagesSent,

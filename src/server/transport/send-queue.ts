@@ -12,6 +12,7 @@ import { PreparedMessage } from './prepared-message.ts'
 import { countFlushed, countTaken, ProgressTimeout, SLOW_PEER_MS } from './progress.ts'
 import type { SendQueueOwner } from './send-queue-owner.ts'
 import { QUEUED_OVERHEAD_BYTES, PendingFrames, type QueuedMessage } from './pending-frames.ts'
+import { Tunnel, TUNNEL_BUFFER_BYTES } from './tunnel.ts'
 import { MAX_BATCH_BYTES, type BatchWriter } from './write-batcher.ts'
 
 /** The limit on unsent pongs. As in ws, it allows 128 KiB of maximum-size pongs. */
@@ -248,7 +249,9 @@ export class SendQueue implements BatchWriter, TickTask {
    */
   pong (data: Buffer | string): void {
     if (!this.#open) return
-    if (typeof data === 'string') this.#announcesLargeMessages = this.socket instanceof Socket
+    if (typeof data === 'string') {
+      this.#announcesLargeMessages = this.socket instanceof Socket || this.socket instanceof Tunnel
+    }
     if (this.socket.writableLength > 0) {
       if (++this.#unreadPongs > MAX_UNREAD_PONGS) return this.#owner.pongsUnread()
       this.socket.write('', () => { this.#unreadPongs-- })
@@ -380,6 +383,9 @@ export class SendQueue implements BatchWriter, TickTask {
     if (this.socket instanceof Socket) this.flush()
     const cost = this.socket.writableLength + this.#pendingWrites * QUEUED_OVERHEAD_BYTES
     if (cost <= maxBufferedBytes) return cost + (this.#compression?.cost ?? 0) > maxBufferedBytes
+    if (this.socket instanceof Tunnel && cost <= maxBufferedBytes + TUNNEL_BUFFER_BYTES) {
+      return false
+    }
     if (!this.#isReportedSlow) {
       this.#isReportedSlow = true
       this.#owner.peerIsSlow()
