@@ -1,0 +1,123 @@
+import type { AddressInfo } from 'node:net'
+import t, { type Test } from 'tap'
+import { WebSocket } from 'ws'
+import { withPolling, type WebSocketWithPolling } from '../../src/client/polling/index.ts'
+import websock from '../../src/index.ts'
+import {
+  buildApp, echo, listen, startRoute, type App, type TestServer
+} from '../helpers/server.ts'
+import { turns, until } from '../helpers/until.ts'
+import { dial, startPolling, type Recorded } from './helpers.ts'
+import { Proxy } from './proxy.ts'
+
+function dialWithFallback (
+  t: Test, url: string, options: object = {}
+): Recorded & { Socket: WebSocketWithPolling } {
+  const Socket = withPolling(WebSocket)
+  return { ...dial(t, url, Socket, options), Socket }
+}
+
+async function startBehindProxy (
+  t: Test, upgrades: Proxy['upgrades']
+): Promise<TestServer & { proxy: Proxy }> {
+  const server = await startPolling(t)
+  const proxy = await Proxy.start(t, server.port)
+  proxy.upgrades = upgrades
+  return { ...server, proxy }
+}
+
+void t.test('on a good network, the client makes no HTTP request', async (t) => {
+  const { proxy } = await startBehindProxy(t, 'pass')
+  const { opened, Socket } = dialWithFallback(t, proxy.url)
+  await opened()
+  t.equal(Socket.transport, 'websocket')
+  t.strictSame(proxy.seen, ['upgrade'])
+})
+
+for (const upgrades of ['reject', 'cut after the 101', 'never answer'] as const) {
+  void t.test(`falls back behind a proxy whose policy is: ${upgrades}`, async (t) => {
+    const { proxy } = await startBehindProxy(t, upgrades)
+    const { client, messages, opened, Socket } =
+      dialWithFallback(t, `${proxy.url}/?ticket=secret`, { connectTimeoutMs: 500 })
+    await until(() => Socket.transport === 'polling')
+    await opened()
+    client.send({ text: 'hello' })
+    await until(() => messages.length > 0)
+    t.strictSame(messages, [{ text: 'hello' }])
+    t.strictSame([...new Set(proxy.seen)].sort(),
+      ['open /?ticket=secret', 'poll /', 'probe /', 'send /', 'upgrade'])
+  })
+}
+
+void t.test('returns to WebSockets with the next connection', async (t) => {
+  const { app, proxy } = await startBehindProxy(t, 'reject')
+  const { codes, opened, Socket } = dialWithFallback(t, proxy.url)
+  await opened()
+  t.equal(Socket.transport, 'polling')
+  proxy.upgrades = 'pass'
+  for (const { ref } of app.websock.connections) ref.close(3000)
+  await until(() => codes.includes(3000))
+  await opened()
+  t.equal(Socket.transport, 'websocket')
+})
+
+void t.test('stays on WebSockets through a drain, an outage and a restart', async (t) => {
+  const start = async (port: number): Promise<App> => {
+    const { app } = buildApp(t)
+    await app.register(websock, { longPolling: true })
+    app.get('/', { websocketHandler: echo })
+    await app.listen({ port, host: '127.0.0.1' })
+    return app
+  }
+  const first = await start(0)
+  const { port } = first.server.address() as AddressInfo
+  // Attempts are made by hand, each after its predecessor's probe, so that no timing matters.
+  const Socket = withPolling(WebSocket)
+  const fetches = t.capture(globalThis, 'fetch', fetch)
+  const attempt = async (): Promise<WebSocket> => {
+    const socket = new Socket(`ws://127.0.0.1:${port}/`) as WebSocket
+    t.equal(Socket.transport, 'websocket')
+    await until(() => socket.readyState === socket.OPEN || socket.readyState === socket.CLOSED)
+    await Promise.allSettled(fetches().map((call) => 'returned' in call && call.returned))
+    await turns()
+    return socket
+  }
+  await attempt()
+  await first.websock.drain()
+  for (let count = 0; count < 5; count++) await attempt()
+  t.strictSame(first.websock.stats().polling?.responses, { 503: 5 })
+  await first.close()
+  for (let count = 0; count < 5; count++) await attempt()
+  await start(port)
+  t.equal((await attempt()).readyState, WebSocket.OPEN)
+})
+
+void t.test('when polling is rejected too, three WebSockets are tried before it', async (t) => {
+  const { app } = buildApp(t)
+  await app.register(websock, { longPolling: true })
+  app.get('/', { onRequest: async (_, reply) => reply.code(401).send(), websocketHandler: echo })
+  const proxy = await Proxy.start(t, (await listen(app)).port)
+  proxy.upgrades = 'pass'
+  const { client } = dialWithFallback(t, proxy.url, { giveUp: { attempts: 6 } })
+  await until(() => client.getSnapshot().status === 'closed')
+  t.strictSame(proxy.seen.filter((each) => each !== 'probe /'),
+    ['upgrade', 'open /', 'upgrade', 'upgrade', 'upgrade', 'open /'])
+})
+
+void t.test('connects to a route without the option once WebSockets work', async (t) => {
+  const { port } = await startRoute(t, echo)
+  const proxy = await Proxy.start(t, port)
+  const { codes, opened, Socket } = dialWithFallback(t, proxy.url)
+  await until(() => codes.length >= 3)
+  proxy.upgrades = 'pass'
+  await opened()
+  t.equal(Socket.transport, 'websocket')
+})
+
+void t.test('always polls where there is no WebSocket class', async (t) => {
+  const { url } = await startPolling(t)
+  t.intercept(globalThis, 'WebSocket' as never, { value: undefined })
+  const Socket = withPolling()
+  await dial(t, url('/'), Socket).opened()
+  t.equal(Socket.transport, 'polling')
+})

@@ -1,0 +1,154 @@
+import t from 'tap'
+import { binary, text } from '../helpers/frames.ts'
+import { KIB, MIB } from '../helpers/memory.ts'
+import { FUZZ_SEED, pick, randomFrom } from '../helpers/random.ts'
+import { gate, until } from '../helpers/until.ts'
+import {
+  dial, falseToken, headOf, openSocket, post, RawConnection, startPolling, TestClock, textsOf
+} from './helpers.ts'
+
+void t.test('rejects a body above the limit without waiting for it', async (t) => {
+  const { port } = await startPolling(t)
+  const announced = openSocket(t, port)
+  announced.socket.write(headOf(10 * MIB))
+  const chunked = openSocket(t, port)
+  chunked.socket.write(`${headOf()}${(65 * KIB).toString(16)}\r\n${'x'.repeat(65 * KIB)}`)
+  for (const { socket, received } of [announced, chunked]) {
+    await until(() => socket.closed)
+    t.match(received(), /^HTTP\/1.1 413 /)
+  }
+})
+
+void t.test('accepts a send of 64 KiB, and no more', async (t) => {
+  const { http } = await startPolling(t)
+  const connection = await RawConnection.open(http('/'))
+  const bytes = binary(Buffer.alloc(100 * KIB))
+  t.equal((await connection.send(0, bytes.subarray(0, 64 * KIB + 1))).status, 400)
+  t.equal((await connection.send(0, bytes.subarray(0, 64 * KIB))).status, 200)
+})
+
+void t.test('rejects a body that takes 20 s, and its connection continues', async (t) => {
+  const { app, http, port } = await startPolling(t)
+  const clock = new TestClock(app)
+  const connection = await RawConnection.open(http('/'))
+  const { socket, received } = openSocket(t, port)
+  socket.write(`${headOf(1000)}send ${connection.token} 0\nincomplete`)
+  await clock.started(20_000)
+  await clock.pass(19_999)
+  const poll = connection.poll(0)
+  await clock.pollIsHeld()
+  t.equal(received(), '')
+  await clock.pass(1)
+  await until(() => socket.closed)
+  t.match(received(), /^HTTP\/1.1 408 /)
+  await connection.send(0, text('one'))
+  t.strictSame(textsOf(await poll), ['one'])
+})
+
+void t.test('stalled uploads above 16 MiB are dropped, and block no other request', async (t) => {
+  const { app, http, port } = await startPolling(t)
+  const connection = await RawConnection.open(http('/'))
+  const stalled = Array.from({ length: 300 }, () => openSocket(t, port).socket)
+  // Each counts as 64 KiB, so 256 fit.
+  for (const socket of stalled) socket.write(headOf(64 * KIB) + 'x'.repeat(60 * KIB))
+  await until(() => (app.websock.stats().polling?.responses[429] ?? 0) >= 44)
+  t.equal((await connection.send(0, text('one'))).status, 200)
+  t.strictSame(textsOf(await connection.poll(0)), ['one'])
+})
+
+void t.test('allows eight unread responses per connection, each for 30 s', async (t) => {
+  const { app, http, port } = await startPolling(t)
+  const clock = new TestClock(app)
+  const [blocker, connection] = [
+    await RawConnection.open(http('/')), await RawConnection.open(http('/'))
+  ]
+  await connection.send(0, text('one'))
+  // The responses to these pipelined polls are queued behind a held one.
+  const { socket } = openSocket(t, port)
+  const requestOf = ({ token }: RawConnection): string => `${headOf(42)}poll ${token} 0`
+  socket.write(requestOf(blocker) + requestOf(connection).repeat(8))
+  await clock.started(30_000, 8)
+  t.equal((await connection.poll(0)).status, 429)
+  socket.destroy()
+  await clock.pass(30_000)
+  // The connection has timed out meanwhile. That its requests are counted no more shows in the 410.
+  t.equal((await connection.poll(0)).status, 410)
+})
+
+void t.test('while reading is paused, one send may wait and the next gets 429', async (t) => {
+  const handler = gate()
+  const { http } = await startPolling(t, {
+    async handleIn (message, _state, ws) {
+      await handler.opened
+      return ws.push(message)
+    }
+  }, { maxMailboxLength: 1 })
+  const connection = await RawConnection.open(http('/'))
+  const sendDigit = async (digit: number): Promise<number> =>
+    (await connection.send(digit * 7, text(String(digit)))).status
+  let accepted = 0
+  while (accepted < 9 && await sendDigit(accepted) === 200) accepted++
+  t.ok(accepted <= 4, `${accepted} sends were accepted`)
+  t.equal(await sendDigit(accepted), 429)
+  t.equal(await sendDigit(accepted - 1), 200, 'a repeated send needs no room')
+  handler.open()
+  await until(async () => await sendDigit(accepted) === 200)
+  await until(async () => textsOf(await connection.poll(0)).length > accepted)
+  t.equal(textsOf(await connection.poll(0)).join(''), '01234'.slice(0, accepted + 1))
+})
+
+void t.test('a burst of 4 MB does not close a client', async (t) => {
+  const { app, url } = await startPolling(t, { init: (_args, ws) => { ws.subscribe('all') } })
+  const { messages, codes, opened } = dial(t, url('/'))
+  await opened()
+  for (let number = 0; number < 400; number++) {
+    app.websock.broadcast('all', JSON.stringify({ number, padding: 'x'.repeat(10_000) }))
+    await new Promise((resolve) => { process.nextTick(resolve) })
+  }
+  await until(() => messages.length === 400 || codes.length > 0)
+  t.strictSame(codes, [])
+  t.strictSame(messages.map(({ number }) => number), [...Array(400).keys()])
+})
+
+void t.test('a client that does not poll is closed at maxBufferedBytes plus 4 MiB', async (t) => {
+  const { app, http } = await startPolling(t, { init: (_args, ws) => { ws.subscribe('all') } })
+  await RawConnection.open(http('/'))
+  let megabytes = 0
+  while (app.websock.stats().routes['/']?.connections.closing === 0 && megabytes < 10) {
+    app.websock.broadcast('all', 'x'.repeat(1_000_000))
+    await new Promise((resolve) => { setImmediate(resolve) })
+    megabytes++
+  }
+  t.equal(megabytes, 7, 'six fill the 5 MiB, and the seventh finds no room')
+})
+
+void t.test(`answers mutated commands, and no connection ends (seed ${FUZZ_SEED})`, async (t) => {
+  const { app, http, logs } = await startPolling(t)
+  const connection = await RawConnection.open(http('/'))
+  await connection.send(0, text('one'))
+  const random = randomFrom(FUZZ_SEED)
+  const commands = [
+    'probe',
+    'open a,b',
+    `poll ${connection.token} 0`,
+    `poll ${falseToken(connection.token)} 5`,
+    `send ${connection.token} 9000000\nbytes`,
+    `send ${falseToken(connection.token)} 0\nbytes`
+  ]
+  const insertions = ['\n', '\r\n', '\0', ' ', '.', '-1', '1e3', '9'.repeat(20), '\xff']
+  const statuses = new Set<number>()
+  for (let run = 0; run < 600; run++) {
+    let body = pick(random, commands)
+    for (let edits = 1 + random(2); edits > 0; edits--) {
+      const at = random(body.length + 1)
+      const insertion = random(2) === 0 ? pick(random, insertions) : ''
+      body = body.slice(0, at) + insertion + body.slice(at + random(3))
+    }
+    statuses.add((await post(http('/'), Buffer.from(body, 'latin1'))).status)
+  }
+  t.strictSame([...statuses].sort(), [200, 400, 410])
+  t.strictSame(app.websock.stats().routes['/']?.closed, {})
+  t.strictSame(logs.filter(({ level }) => level > 40), [])
+  await connection.send(9, text('two'))
+  t.strictSame(textsOf(await connection.poll(5)), ['two'])
+})

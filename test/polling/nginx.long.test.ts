@@ -1,0 +1,76 @@
+import t, { type Test } from 'tap'
+import { WebSocket } from 'ws'
+import { withPolling } from '../../src/client/polling/index.ts'
+import websock from '../../src/index.ts'
+import { MemoryNetwork } from '../../src/testing/engines/index.ts'
+import { findFreePort } from '../helpers/brokers.ts'
+import { skipWithout } from '../helpers/browser.ts'
+import { buildApp, echo, type App } from '../helpers/server.ts'
+import { until } from '../helpers/until.ts'
+import { dial } from './helpers.ts'
+import { startNginx } from './nginx.ts'
+
+const skip = skipWithout('nginx')
+
+const PASS_UPGRADES = 'proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection upgrade;'
+const BAD_NETWORKS = {
+  'strips Upgrade': 'proxy_buffering off;',
+  'buffers and compresses whole responses':
+    'proxy_buffering on; proxy_buffer_size 256k; proxy_buffers 4 256k; gzip on; gzip_types *;' +
+    'proxy_ignore_headers X-Accel-Buffering;',
+  // The timeout closes a WebSocket without a close frame. It also ends each quiet poll with a 504.
+  'cuts the socket after the 101': `${PASS_UPGRADES} proxy_read_timeout 1s;`
+}
+
+async function startNode (t: Test, network: MemoryNetwork, port: number): Promise<App> {
+  const { app } = buildApp(t)
+  const engine = network.createEngine()
+  await app.register(websock, { engine, longPolling: true, drain: { timeoutMs: 500 } })
+  app.get('/', { websocketHandler: echo })
+  await app.listen({ port, host: '127.0.0.1' })
+  await app.websock.engineReady()
+  return app
+}
+
+async function startCluster (t: Test, directives: string): Promise<{
+  url: string, apps: App[], restart: (index: number) => Promise<void>
+}> {
+  const network = new MemoryNetwork()
+  const ports = [await findFreePort(), await findFreePort()]
+  const apps = await Promise.all(ports.map((port) => startNode(t, network, port)))
+  const url = `ws://127.0.0.1:${await startNginx(t, ports, directives)}/`
+  async function restart (index: number): Promise<void> {
+    await apps[index]!.close()
+    apps[index] = await startNode(t, network, ports[index]!)
+  }
+  return { url, apps, restart }
+}
+
+for (const [name, directives] of Object.entries(BAD_NETWORKS)) {
+  void t.test(`falls back behind an nginx that ${name}`, { skip }, async (t) => {
+    const { url, apps } = await startCluster(t, directives)
+    const Socket = withPolling(WebSocket)
+    const { client, messages, opened } = dial(t, url, Socket)
+    await until(() => Socket.transport === 'polling')
+    await opened()
+    const sent = ['one', 'x'.repeat(300_000), 'three'].map((text) => ({ text }))
+    for (const message of sent) client.send(message)
+    await until(() => messages.length === sent.length)
+    t.strictSame(messages, sent)
+    t.ok(apps.some((app) => app.websock.stats().polling!.relayed > 0))
+  })
+}
+
+void t.test('clients on a good network keep WebSockets through restarts', { skip }, async (t) => {
+  const directives = `${PASS_UPGRADES} proxy_next_upstream error http_503;`
+  const { url, restart } = await startCluster(t, directives)
+  const sockets = Array.from({ length: 20 }, () => withPolling(WebSocket))
+  const clients = sockets.map((Socket) => dial(t, url, Socket))
+  for (const index of [0, 1]) {
+    await Promise.all(clients.map(({ opened }) => opened()))
+    await restart(index)
+  }
+  await Promise.all(clients.map(({ opened }) => opened()))
+  t.ok(clients.every(({ codes }) => codes.includes(1012)))
+  t.strictSame(sockets.filter(({ transport }) => transport !== 'websocket'), [])
+})

@@ -1,0 +1,128 @@
+import { Registry } from 'prom-client'
+import t from 'tap'
+import { websockMetrics } from '../../src/metrics/index.ts'
+import { closeFrame, text } from '../helpers/frames.ts'
+import { echo, startRoute, startServer } from '../helpers/server.ts'
+import { until } from '../helpers/until.ts'
+import { falseToken, post, RawConnection, startPolling, TYPE } from './helpers.ts'
+
+const websock = { drain: { timeoutMs: 50 } }
+const polling = { websocketOptions: { longPolling: true }, websocketHandler: echo }
+
+void t.test('hooks run once, and see an upgrade with the real headers', async (t) => {
+  const seen: unknown[] = []
+  const { http } = await startServer(t, (app) => {
+    app.addHook('onRequest', async ({ method, url, ip, headers }) => {
+      seen.push([method, url, ip, headers.cookie, headers.upgrade, headers['content-length']])
+    })
+    app.get('/', polling)
+  }, { websock })
+  const { body } = await post(http('/?ticket=1'), 'open ', { cookie: 'user=ann' })
+  const connection = new RawConnection(http('/'), String(body).trim())
+  await connection.send(0, text('one'))
+  await connection.poll(0)
+  t.strictSame(seen, [['GET', '/?ticket=1', '127.0.0.1', 'user=ann', 'websocket', undefined]])
+})
+
+void t.test('a rejected open has only a status, which another origin cannot read', async (t) => {
+  const { http } = await startServer(t, (app) => {
+    app.get('/', polling)
+    app.get('/private', { ...polling, onRequest: async (_, reply) => reply.code(401).send('why') })
+    app.get('/page', { ...polling, onRequest: async (_, reply) => reply.send('secret') })
+  })
+  for (const [path, origin, status] of [
+    ['/', 'https://other.example', 403], ['/', 'null', 403], ['/private', http(''), 401],
+    ['/page', 'https://other.example', 200]
+  ] as const) {
+    const { headers, body, ...answer } = await post(http(path), 'open ', { origin })
+    t.strictSame([answer.status, body.length], [status, 0], `${path} from ${origin}`)
+    t.equal(headers['access-control-allow-origin'], undefined)
+    t.equal(headers['content-type'], undefined)
+    t.equal(headers['cache-control'], 'no-store, no-transform')
+  }
+})
+
+void t.test('an allowed origin can read the responses, and no cache stores them', async (t) => {
+  const origin = 'https://app.example'
+  const { http } = await startPolling(t, echo, { checkOrigin: [origin] })
+  for (const command of ['open ', 'probe', 'nonsense']) {
+    t.has((await post(http('/'), command, { origin })).headers, {
+      'access-control-allow-origin': origin,
+      'access-control-allow-credentials': 'true',
+      'cache-control': 'no-store, no-transform'
+    }, command)
+  }
+})
+
+void t.test('open cannot add a header through its subprotocols', async (t) => {
+  const { http } = await startPolling(t)
+  t.equal((await post(http('/'), 'open a\r\ncookie: user=admin')).status, 400)
+})
+
+void t.test('open reaches only routes that have opted in', async (t) => {
+  const reached: string[] = []
+  const { http } = await startServer(t, (app) => {
+    app.get('/:any', polling)
+    app.get('/plain', async () => reached.push('plain'))
+    app.get('/websocket', { websocketHandler: { init: () => { reached.push('websocket') } } })
+    app.get('/foreign', { websocket: true }, () => { reached.push('foreign') })
+  })
+  for (const path of ['/plain', '/websocket', '/foreign', '/no/route', '/%zz']) {
+    for (const command of ['open ', 'probe']) {
+      const { status, headers } = await post(http(path), command)
+      t.ok(status >= 400, `${command} ${path}: ${status}`)
+      t.not(headers['content-type'], TYPE)
+    }
+  }
+  t.strictSame(reached, [])
+})
+
+void t.test('open does not reach a plain route that differs only in a constraint', async (t) => {
+  const { http } = await startServer(t, (app) => {
+    app.addConstraintStrategy({
+      name: 'tenant',
+      storage: () => new Map() as never,
+      deriveConstraint: ({ headers }) => headers['x-tenant']
+    })
+    app.get('/', { ...polling, constraints: { tenant: 'live' } })
+    app.get('/', { constraints: { tenant: 'plain' } }, async () => t.fail('the plain route ran'))
+  }, { websock })
+  t.equal((await post(http('/'), 'open ', { 'x-tenant': 'plain' })).status, 404)
+  t.equal((await post(http('/'), 'open ', { 'x-tenant': 'live' })).status, 200)
+})
+
+void t.test('other requests reach the app, including a POST on the same path', async (t) => {
+  const { http } = await startServer(t, (app) => {
+    app.get('/', { ...polling, handler: async () => 'a page' })
+    app.post('/', async ({ body }) => `same path: ${String(body)}`)
+    app.post('/other', async ({ body }) => `other path: ${String(body)}`)
+  })
+  const plain = { 'content-type': 'text/plain' }
+  for (const accept of ['*/*', `${TYPE}, */*`]) {
+    t.equal(String((await post(http('/'), 'probe', { ...plain, accept })).body), 'same path: probe')
+  }
+  t.equal(String((await post(http('/other'), 'probe', plain)).body), 'other path: probe')
+  t.equal(await (await fetch(http('/'), { headers: { accept: TYPE } })).text(), 'a page')
+})
+
+void t.test('without the option, no request is intercepted', async (t) => {
+  const { http } = await startRoute(t, echo)
+  t.match(await post(http('/'), 'probe'), { status: 404, headers: { 'content-type': /json/ } })
+})
+
+void t.test('the token appears in no log entry, stats or metric', async (t) => {
+  const registry = new Registry()
+  const { app, http, logs } = await startServer(t, async (app) => {
+    await app.register(websockMetrics, { registry })
+    app.get('/', polling)
+  }, { level: 'trace' })
+  const connection = await RawConnection.open(http('/'))
+  await post(http('/'), `poll ${connection.token} nonsense`)
+  await post(http('/'), `poll ${falseToken('another-node')} 0`)
+  await connection.send(0, closeFrame(1000))
+  await connection.poll((await connection.poll(0)).body.length)
+  await until(() => logs.some(({ msg }) => msg === 'websocket closed'))
+  const everything = JSON.stringify([logs, app.websock.stats(), await registry.metrics()])
+  t.notOk(everything.includes(connection.token.slice(13)))
+  t.notOk(everything.includes('another-node'))
+})
