@@ -1,4 +1,8 @@
-import { Type, type FastifyPluginAsyncTypebox, type Static } from '@fastify/type-provider-typebox'
+import createError from '@fastify/error'
+import {
+  Type, type FastifyPluginAsyncTypebox, type Static, type TypeBoxTypeProvider
+} from '@fastify/type-provider-typebox'
+import { createProcedure } from 'fastify-websock'
 import type { Pool } from 'pg'
 import { RoomStore } from './room-store.ts'
 
@@ -7,7 +11,6 @@ const TIMER_CHECK_MS = 250
 const Name = Type.String({ pattern: '^[\\w-]{1,32}$' })
 const Amount = Type.Integer({ minimum: 1, maximum: 1_000_000_000 })
 const Lot = Type.Object({
-  event: Type.Literal('lot'),
   version: Type.Integer(),
   price: Type.Integer(),
   bidder: Type.Union([Name, Type.Null()]),
@@ -15,6 +18,11 @@ const Lot = Type.Object({
   dueAt: Type.Union([Type.Integer(), Type.Null()])
 })
 type LotState = Omit<Static<typeof Lot>, 'version'>
+
+const Sold = createError('SOLD', 'The lot is sold', 409)
+const TooLow = createError('LOW', 'Bid more than %d', 409)
+
+const procedure = createProcedure<{ State: { nick: string }, TypeProvider: TypeBoxTypeProvider }>()
 
 interface AuctionOptions {
   db: Pool
@@ -26,7 +34,7 @@ interface AuctionOptions {
 export const auction: FastifyPluginAsyncTypebox<AuctionOptions> = async (app, options) => {
   const { db, openMs = 60_000 } = options
   const lots = new RoomStore<LotState>(db, {
-    create: () => ({ event: 'lot', price: 0, bidder: null, dueAt: Date.now() + openMs }),
+    create: () => ({ price: 0, bidder: null, dueAt: Date.now() + openMs }),
     onTimer: (lot) => ({ ...lot, dueAt: null }),
     onSaved: (id, lot) => app.websock.broadcast(`lot ${id}`, lot)
   })
@@ -43,38 +51,36 @@ export const auction: FastifyPluginAsyncTypebox<AuctionOptions> = async (app, op
   }, TIMER_CHECK_MS).unref()
   app.addHook('preClose', async () => clearInterval(timer))
 
+  const watch = procedure.join({
+    input: Type.Object({ id: Name }),
+    output: Lot,
+    message: Lot,
+    async handler ({ id }, call) {
+      // Subscribe before reading, so that no change falls between the two.
+      await call.subscribe(`lot ${id}`)
+      return lots.read(id)
+    }
+  })
+
+  const read = procedure.query({
+    input: Type.Object({ id: Name }),
+    output: Lot,
+    handler: ({ id }) => lots.read(id)
+  })
+
+  const bid = procedure.mutation({
+    input: Type.Object({ id: Name, amount: Amount }),
+    output: Lot,
+    handler ({ id, amount }, { state }) {
+      return lots.update(id, (lot) => placeBid(lot, state.nick, amount))
+    }
+  })
+
   app.get('/ws/auction', {
-    schema: {
-      querystring: Type.Object({ nick: Name }),
-      websocket: {
-        receive: Type.Union([
-          Type.Object({ event: Type.Literal('watch'), id: Name }),
-          Type.Object({ event: Type.Literal('read'), id: Name }),
-          Type.Object({ event: Type.Literal('bid'), id: Name, amount: Amount })
-        ]),
-        send: Lot,
-        joins: { watch: Lot },
-        replies: { read: Lot, bid: Lot }
-      }
-    },
+    schema: { querystring: Type.Object({ nick: Name }) },
     websocketHandler: {
       init: ({ query }, ws) => ws.ok({ nick: query.nick }),
-      on: {
-        event: {
-          async watch ({ id }, _state, ws) {
-            // Subscribe before reading, so that no change falls between the two.
-            ws.subscribe(`lot ${id}`)
-            await ws.subscriptionReady(`lot ${id}`)
-            return ws.reply(await lots.read(id))
-          },
-          read: async ({ id }, _state, ws) => ws.reply(await lots.read(id)),
-          async bid ({ id, amount }, { nick }, ws) {
-            return ws.reply(await lots.update(id, (lot) => placeBid(lot, nick, amount)))
-          }
-        }
-      },
-      // Broadcasts may have been lost in a broker outage. The client reconnects and joins again.
-      handleGap: (_gap, _state, ws) => ws.stop('restart')
+      procedures: { watch, read, bid }
     }
   })
 }
@@ -85,10 +91,10 @@ function placeBid (lot: LotState, bidder: string, amount: number): LotState {
     return lot
   }
   if (lot.dueAt === null) {
-    throw Object.assign(new Error('The lot is sold'), { statusCode: 409, code: 'SOLD' })
+    throw new Sold()
   }
   if (amount <= lot.price) {
-    throw Object.assign(new Error(`Bid more than ${lot.price}`), { statusCode: 409, code: 'LOW' })
+    throw new TooLow(lot.price)
   }
   return { ...lot, price: amount, bidder }
 }

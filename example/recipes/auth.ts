@@ -1,6 +1,9 @@
 import cookie from '@fastify/cookie'
 import jwt, { type FastifyJWT } from '@fastify/jwt'
-import { Type, type FastifyPluginAsyncTypebox } from '@fastify/type-provider-typebox'
+import {
+  Type, type FastifyPluginAsyncTypebox, type TypeBoxTypeProvider
+} from '@fastify/type-provider-typebox'
+import { createProcedure } from 'fastify-websock'
 
 declare module '@fastify/jwt' {
   interface FastifyJWT { user: { sub: string, exp: number } }
@@ -10,6 +13,9 @@ interface AuthOptions {
   secret: string
   checkPassword: (name: string, password: string) => Promise<boolean>
 }
+
+const procedure = createProcedure<{ State: { user: string }, TypeProvider: TypeBoxTypeProvider }>()
+const whoami = procedure.query({ handler: (_input, { state }) => state.user })
 
 /** `POST /login` sets a session cookie. `/ws/me` stays open until that session expires. */
 export const auth: FastifyPluginAsyncTypebox<AuthOptions> = async (app, options) => {
@@ -32,13 +38,7 @@ export const auth: FastifyPluginAsyncTypebox<AuthOptions> = async (app, options)
   })
 
   app.get('/ws/me', {
-    schema: {
-      querystring: Type.Object({ user: Type.String() }),
-      websocket: {
-        receive: Type.Object({ event: Type.Literal('whoami') }),
-        replies: { whoami: Type.String() }
-      }
-    },
+    schema: { querystring: Type.Object({ user: Type.String() }) },
     websocketHandler: {
       async init ({ request, query }, ws) {
         let claims: FastifyJWT['user']
@@ -54,11 +54,7 @@ export const auth: FastifyPluginAsyncTypebox<AuthOptions> = async (app, options)
         ws.closeAt(claims.exp * 1000, 4403, 'the session has expired')
         return ws.ok({ user: claims.sub })
       },
-      on: {
-        event: {
-          whoami: (_message, { user }, ws) => ws.reply(user)
-        }
-      }
+      procedures: { whoami }
     }
   })
 }

@@ -1,5 +1,8 @@
-import { Type, type FastifyPluginAsyncTypebox } from '@fastify/type-provider-typebox'
-import { topic, typed } from 'fastify-websock'
+import createError from '@fastify/error'
+import {
+  Type, type FastifyPluginAsyncTypebox, type TypeBoxTypeProvider
+} from '@fastify/type-provider-typebox'
+import { createProcedure } from 'fastify-websock'
 
 interface EndRoomOptions {
   /** The rooms that have ended. A `Set` is enough for one process; several need a database. */
@@ -11,45 +14,31 @@ interface EndRoomOptions {
 
 const Room = Type.String({ pattern: '^[\\w-]{1,64}$' })
 
-const roomTopic = (room: string) => topic<{ Info: { endedRoom: string } }>(`room ${room}`)
+const RoomEnded = createError('ROOM_ENDED', 'The room has ended', 410)
+
+const procedure = createProcedure<{ TypeProvider: TypeBoxTypeProvider }>()
 
 /** `DELETE /rooms/:room` removes everybody from a room, on any node. Connections stay open. */
 export const endRoom: FastifyPluginAsyncTypebox<EndRoomOptions> = async (app, { endedRooms }) => {
-  app.get('/ws/meetings', {
-    schema: {
-      websocket: {
-        receive: Type.Object({ event: Type.Literal('open'), room: Room }),
-        send: Type.Object({ event: Type.Literal('said'), text: Type.String() }),
-        info: typed<{ endedRoom: string }>(),
-        joins: { open: Type.Null() }
+  const watch = procedure.join({
+    input: Type.Object({ room: Room }),
+    message: Type.Object({ text: Type.String() }),
+    async handler ({ room }, call) {
+      // Subscribe before the check, so that an end between the two is not missed.
+      await call.subscribe(`room ${room}`)
+      if (await endedRooms.has(room)) {
+        throw new RoomEnded()
       }
-    },
-    websocketHandler: {
-      on: {
-        event: {
-          async open ({ room }, _state, ws) {
-            ws.subscribe(roomTopic(room))
-            await ws.subscriptionReady(roomTopic(room))
-            if (await endedRooms.has(room)) {
-              throw Object.assign(new Error('The room has ended'), { statusCode: 410 })
-            }
-            return ws.reply()
-          }
-        }
-      },
-      handleInfo ({ endedRoom }, _state, ws) {
-        ws.unsubscribe(roomTopic(endedRoom))
-      },
-      // A room may have ended during a broker outage. The client reconnects and joins again.
-      handleGap: (_gap, _state, ws) => ws.stop('restart')
     }
   })
+
+  app.get('/ws/meetings', { websocketHandler: { procedures: { watch } } })
 
   app.delete('/rooms/:room', {
     schema: { params: Type.Object({ room: Room }) }
   }, async ({ params: { room } }, reply) => {
     await endedRooms.add(room)
-    app.websock.publish(roomTopic(room), { endedRoom: room })
+    await app.websock.revoke(`room ${room}`, { statusCode: 410, code: 'ROOM_ENDED' })
     return reply.code(204).send()
   })
 }

@@ -1,15 +1,15 @@
 import { randomUUID } from 'node:crypto'
-import { Type, type FastifyPluginAsyncTypebox, type Static } from '@fastify/type-provider-typebox'
-import { topic, type PresenceDiff } from 'fastify-websock'
+import {
+  Type, type FastifyPluginAsyncTypebox, type Static, type TypeBoxTypeProvider
+} from '@fastify/type-provider-typebox'
+import { createProcedure, topic, type PresenceDiff } from 'fastify-websock'
 
 const MAX_NICKS = 50
 
 const Name = Type.String({ pattern: '^[\\w-]{1,32}$' })
-const Summary = Type.Object({
-  event: Type.Literal('summary'),
-  count: Type.Integer(),
-  nicks: Type.Array(Name)
-})
+const Summary = Type.Object({ count: Type.Integer(), nicks: Type.Array(Name) })
+
+const procedure = createProcedure<{ State: { nick: string }, TypeProvider: TypeBoxTypeProvider }>()
 
 /** Sends each room at most one presence summary per second, however many users come and go. */
 export const largeRoom: FastifyPluginAsyncTypebox = async (app) => {
@@ -30,7 +30,6 @@ export const largeRoom: FastifyPluginAsyncTypebox = async (app) => {
       // A user with several connections counts once.
       const nicks = new Set(app.websock.presence(roomTopic).map(({ key }) => key))
       app.websock.broadcast(summariesOf(roomTopic), {
-        event: 'summary',
         count: nicks.size,
         nicks: [...nicks].slice(0, MAX_NICKS)
       })
@@ -44,30 +43,24 @@ export const largeRoom: FastifyPluginAsyncTypebox = async (app) => {
   const timer = setInterval(sendSummaries, 1000).unref()
   app.addHook('onClose', async () => clearInterval(timer))
 
+  const watch = procedure.join({
+    input: Type.Object({ room: Name }),
+    message: Summary,
+    async handler ({ room }, call) {
+      const roomTopic = `large room ${room}`
+      await call.subscribe(summariesOf(roomTopic))
+      app.websock.subscribe(roomTopic, listener)
+      call.track(roomTopic, call.state.nick)
+      // A second join on the same connection changes no presence, but needs a summary too.
+      changedTopics.add(roomTopic)
+    }
+  })
+
   app.get('/ws/large-rooms', {
-    schema: {
-      querystring: Type.Object({ nick: Name }),
-      websocket: {
-        receive: Type.Object({ event: Type.Literal('open'), room: Name }),
-        send: Summary,
-        joins: { open: Type.Null() }
-      }
-    },
+    schema: { querystring: Type.Object({ nick: Name }) },
     websocketHandler: {
       init: ({ query }, ws) => ws.ok({ nick: query.nick }),
-      on: {
-        event: {
-          open ({ room }, { nick }, ws) {
-            const roomTopic = `large room ${room}`
-            app.websock.subscribe(roomTopic, listener)
-            ws.subscribe(summariesOf(roomTopic))
-            ws.track(roomTopic, nick)
-            // A second join on the same connection changes no presence, but needs a summary too.
-            changedTopics.add(roomTopic)
-            return ws.reply()
-          }
-        }
-      }
+      procedures: { watch }
     }
   })
 }

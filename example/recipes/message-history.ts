@@ -1,24 +1,13 @@
-import { Type, type FastifyPluginAsyncTypebox, type Static } from '@fastify/type-provider-typebox'
-import { topic } from 'fastify-websock'
+import {
+  Type, type FastifyPluginAsyncTypebox, type Static, type TypeBoxTypeProvider
+} from '@fastify/type-provider-typebox'
+import { createProcedure, topic, withTypeProvider, type ContractOf } from 'fastify-websock'
 
 const Name = Type.String({ pattern: '^[\\w-]{1,32}$' })
-const Open = Type.Object({ event: Type.Literal('open'), room: Name })
-const Say = Type.Object({
-  event: Type.Literal('say'),
-  room: Name,
-  text: Type.String({ minLength: 1, maxLength: 2000 })
-})
-const Said = Type.Object({ event: Type.Literal('said'), nick: Name, text: Type.String() })
+const Said = Type.Object({ nick: Name, text: Type.String() })
 
-export const schema = {
-  querystring: Type.Object({ nick: Name }),
-  websocket: {
-    receive: Type.Union([Open, Say]),
-    send: Said,
-    joins: { open: Type.Null() },
-    replies: { say: Type.Null() }
-  }
-}
+const procedure = createProcedure<{ State: { nick: string }, TypeProvider: TypeBoxTypeProvider }>()
+const { defineWebsocketRoute } = withTypeProvider<TypeBoxTypeProvider>()
 
 /** The last 500 messages of a room, for up to a day. */
 function history (room: string) {
@@ -27,24 +16,32 @@ function history (room: string) {
   })
 }
 
+const watch = procedure.join({
+  input: Type.Object({ room: Name }),
+  message: Said,
+  async handler ({ room }, call) {
+    await call.follow(history(room), { last: 50 })
+  }
+})
+
+const say = procedure.mutation({
+  input: Type.Object({ room: Name, text: Type.String({ minLength: 1, maxLength: 2000 }) }),
+  async handler ({ room, text }, { append, ref, state: { nick } }) {
+    await append(history(room), { nick, text }, { id: [nick, ref] })
+  }
+})
+
+const route = defineWebsocketRoute({
+  schema: { querystring: Type.Object({ nick: Name }) },
+  websocketHandler: {
+    init: ({ query }, ws) => ws.ok({ nick: query.nick }),
+    procedures: { watch, say }
+  }
+})
+
+export type Contract = ContractOf<typeof route>
+
 /** A chat that replays missed messages, and deduplicates retried ones. */
 export const messageHistory: FastifyPluginAsyncTypebox = async (app) => {
-  app.get('/ws/rooms', {
-    schema,
-    websocketHandler: {
-      init: ({ query }, ws) => ws.ok({ nick: query.nick }),
-      on: {
-        event: {
-          async open ({ room, since }, _state, ws) {
-            await ws.follow(history(room), since, { last: 50 })
-            return ws.reply()
-          },
-          async say ({ room, text, ref }, { nick }, ws) {
-            await ws.append(history(room), { event: 'said', nick, text }, { id: [nick, ref] })
-            return ws.reply()
-          }
-        }
-      }
-    }
-  })
+  app.get('/ws/rooms', route)
 }

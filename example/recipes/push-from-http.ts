@@ -1,17 +1,13 @@
-import { Type, type FastifyPluginAsyncTypebox, type Static } from '@fastify/type-provider-typebox'
-import { topic } from 'fastify-websock'
+import {
+  Type, type FastifyPluginAsyncTypebox, type Static, type TypeBoxTypeProvider
+} from '@fastify/type-provider-typebox'
+import { createProcedure, topic, withTypeProvider, type ContractOf } from 'fastify-websock'
 
 const UserId = Type.String({ minLength: 1, maxLength: 64 })
-const Notice = Type.Object({ event: Type.Literal('notice'), text: Type.String() })
+const Notice = Type.Object({ text: Type.String() })
 
-export const schema = {
-  querystring: Type.Object({ user: UserId }),
-  websocket: {
-    receive: Type.Object({ event: Type.Literal('notices') }),
-    send: Notice,
-    joins: { notices: Type.Null() }
-  }
-}
+const procedure = createProcedure<{ State: { user: string }, TypeProvider: TypeBoxTypeProvider }>()
+const { defineWebsocketRoute } = withTypeProvider<TypeBoxTypeProvider>()
 
 /** The last 100 notices of a user, for up to an hour. */
 function noticesOf (user: string) {
@@ -20,22 +16,26 @@ function noticesOf (user: string) {
   })
 }
 
+const route = defineWebsocketRoute({
+  schema: { querystring: Type.Object({ user: UserId }) },
+  websocketHandler: {
+    init: ({ query }, ws) => ws.ok({ user: query.user }),
+    procedures: {
+      notices: procedure.join({
+        message: Notice,
+        async handler (_input, call) {
+          await call.follow(noticesOf(call.state.user), { last: 100 })
+        }
+      })
+    }
+  }
+})
+
+export type Contract = ContractOf<typeof route>
+
 /** `POST /notices/:user` sends a notice to every connection of that user, on any node. */
 export const pushFromHttp: FastifyPluginAsyncTypebox = async (app) => {
-  app.get('/ws/notices', {
-    schema,
-    websocketHandler: {
-      init: ({ query }, ws) => ws.ok({ user: query.user }),
-      on: {
-        event: {
-          async notices ({ since }, { user }, ws) {
-            await ws.follow(noticesOf(user), since, { last: 100 })
-            return ws.reply()
-          }
-        }
-      }
-    }
-  })
+  app.get('/ws/notices', route)
 
   app.post('/notices/:user', {
     schema: {
@@ -47,7 +47,7 @@ export const pushFromHttp: FastifyPluginAsyncTypebox = async (app) => {
     }
   }, async ({ params, body: { id, text } }, reply) => {
     const notices = noticesOf(params.user)
-    const position = await app.websock.broadcast(notices, { event: 'notice', text }, { id })
+    const position = await app.websock.broadcast(notices, { text }, { id })
     if (position === undefined) {
       // The broker has not confirmed the notice. The caller retries with the same id.
       return reply.code(503).send()

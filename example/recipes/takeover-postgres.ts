@@ -1,11 +1,23 @@
-import { Type, type FastifyPluginAsyncTypebox } from '@fastify/type-provider-typebox'
+import createError from '@fastify/error'
+import {
+  Type, type FastifyPluginAsyncTypebox, type TypeBoxTypeProvider
+} from '@fastify/type-provider-typebox'
+import { createProcedure } from 'fastify-websock'
 import type { Pool } from 'pg'
-import { PlayerStore } from './player-store.ts'
+import { PlayerStore, type Progress } from './player-store.ts'
 
 const REMEMBERED_PAYMENTS = 100
 
 const Name = Type.String({ pattern: '^[\\w-]{1,32}$' })
 const Score = Type.Object({ steps: Type.Integer(), coins: Type.Integer() })
+
+const NoCoins = createError('NO_COINS', 'No coins are left', 402)
+const Replaced = createError('REPLACED', 'Another connection has taken over', 409)
+
+const procedure = createProcedure<{
+  State: { name: string, progress: Progress }
+  TypeProvider: TypeBoxTypeProvider
+}>()
 
 /** Each player has one connection, on any node, which continues where the previous one stopped. */
 export const takeoverPostgres: FastifyPluginAsyncTypebox<{ db: Pool }> = async (app, { db }) => {
@@ -15,17 +27,39 @@ export const takeoverPostgres: FastifyPluginAsyncTypebox<{ db: Pool }> = async (
     schema: { body: Type.Object({ name: Name }) }
   }, async ({ body }) => ({ session: await players.startSession(body.name) }))
 
-  app.get('/ws/game', {
-    schema: {
-      querystring: Type.Object({ name: Name, session: Type.String({ format: 'uuid' }) }),
-      websocket: {
-        receive: Type.Union([
-          Type.Object({ event: Type.Literal('walk') }),
-          Type.Object({ event: Type.Literal('pay') })
-        ]),
-        replies: { walk: Score, pay: Score }
+  // Steps are saved later, so a crash loses the latest ones.
+  const walk = procedure.mutation({
+    output: Score,
+    handler (_input, { state: { name, progress }, setState }) {
+      const next = { ...progress, steps: progress.steps + 1 }
+      setState({ name, progress: next })
+      return next
+    }
+  })
+
+  // A payment must not be lost, so it is saved before the reply.
+  const pay = procedure.mutation({
+    output: Score,
+    async handler (_input, { ref, state: { name, progress }, setState, ws }) {
+      if (progress.payments.includes(ref)) {
+        return progress
       }
-    },
+      if (progress.coins === 0) {
+        throw new NoCoins()
+      }
+      const payments = [...progress.payments, ref].slice(-REMEMBERED_PAYMENTS)
+      const next = { ...progress, coins: progress.coins - 1, payments }
+      if (ws === undefined || !await players.save(name, ws.id, next)) {
+        ws?.close(1008, 'replaced')
+        throw new Replaced()
+      }
+      setState({ name, progress: next })
+      return next
+    }
+  })
+
+  app.get('/ws/game', {
+    schema: { querystring: Type.Object({ name: Name, session: Type.String({ format: 'uuid' }) }) },
     websocketHandler: {
       async init ({ query: { name, session } }, ws) {
         const registered = await players.register(name, session, ws.id)
@@ -37,33 +71,7 @@ export const takeoverPostgres: FastifyPluginAsyncTypebox<{ db: Pool }> = async (
         }
         return ws.ok({ name, progress: await players.takeOver(name) })
       },
-      on: {
-        event: {
-          // Steps are saved later, so a crash loses the latest ones.
-          walk (_message, { name, progress }, ws) {
-            const next = { ...progress, steps: progress.steps + 1 }
-            return ws.reply(next, { name, progress: next })
-          },
-          // A payment must not be lost, so it is saved before the reply.
-          async pay ({ ref }, { name, progress }, ws) {
-            if (ref === undefined) {
-              throw Object.assign(new Error('A payment needs a ref'), { statusCode: 400 })
-            }
-            if (progress.payments.includes(ref)) {
-              return ws.reply(progress)
-            }
-            if (progress.coins === 0) {
-              throw Object.assign(new Error('No coins are left'), { statusCode: 402 })
-            }
-            const payments = [...progress.payments, ref].slice(-REMEMBERED_PAYMENTS)
-            const next = { ...progress, coins: progress.coins - 1, payments }
-            if (!await players.save(name, ws.id, next)) {
-              return ws.stop('normal', [1008, 'replaced'])
-            }
-            return ws.reply(next, { name, progress: next })
-          }
-        }
-      },
+      procedures: { walk, pay },
       async terminate (_reason, state, ws) {
         // There is no state if `init` has rejected the connection.
         if (state !== undefined) {

@@ -1,5 +1,8 @@
 import { randomUUID } from 'node:crypto'
-import { Type, type FastifyPluginAsyncTypebox } from '@fastify/type-provider-typebox'
+import {
+  Type, type FastifyPluginAsyncTypebox, type TypeBoxTypeProvider
+} from '@fastify/type-provider-typebox'
+import { createProcedure } from 'fastify-websock'
 
 interface Player {
   /** The only session that may connect. */
@@ -10,6 +13,19 @@ interface Player {
 }
 
 const Name = Type.String({ minLength: 1, maxLength: 32 })
+
+const procedure = createProcedure<{
+  State: { player: Player, steps: number }
+  TypeProvider: TypeBoxTypeProvider
+}>()
+
+const walk = procedure.mutation({
+  handler (_input, { state, setState }) {
+    const steps = state.steps + 1
+    setState({ ...state, steps })
+    return { steps }
+  }
+})
 
 /** Each player has one connection, which continues with the state of the previous one. */
 export const takeover: FastifyPluginAsyncTypebox = async (app) => {
@@ -27,13 +43,7 @@ export const takeover: FastifyPluginAsyncTypebox = async (app) => {
   })
 
   app.get('/ws/game', {
-    schema: {
-      querystring: Type.Object({ name: Name, session: Type.String() }),
-      websocket: {
-        receive: Type.Object({ event: Type.Literal('walk') }),
-        replies: { walk: Type.Object({ steps: Type.Integer() }) }
-      }
-    },
+    schema: { querystring: Type.Object({ name: Name, session: Type.String() }) },
     websocketHandler: {
       async init ({ query: { name, session } }, ws) {
         const player = players.get(name)
@@ -47,14 +57,7 @@ export const takeover: FastifyPluginAsyncTypebox = async (app) => {
         }
         return ws.ok({ player, steps: player.steps })
       },
-      on: {
-        event: {
-          walk (_message, state, ws) {
-            const steps = state.steps + 1
-            return ws.reply({ steps }, { ...state, steps })
-          }
-        }
-      },
+      procedures: { walk },
       terminate (_reason, state) {
         // There is no state if `init` has rejected the connection.
         if (state !== undefined) {

@@ -2,7 +2,9 @@ import { join as joinPath } from 'node:path'
 import { buildSync } from 'esbuild'
 import type { FastifyPluginAsync } from 'fastify'
 import { WebSocket } from 'ws'
-import { connect, join, type Client } from '../../src/client/index.ts'
+import {
+  connect, createApi, joinRoom as joinProcedure, type Client
+} from '../../src/client/index.ts'
 import type { WebsockOptions } from '../../src/index.ts'
 import type { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { readPage, ROOT } from '../docs/pages.ts'
@@ -74,10 +76,13 @@ export interface Room {
   readonly leave: () => void
 }
 
+/** Returns the procedures of a client, without their types. */
+export const apiOf = (client: AnyClient): any => createApi(client)
+
 /** Joins as the guides do, and resolves when the server has accepted or rejected the join. */
-export async function joinRoom (client: AnyClient, request: object): Promise<Room> {
+export async function joinRoom (client: AnyClient, input?: object, name = 'watch'): Promise<Room> {
   const room: Room = { messages: [], joins: [], errors: [], leave: () => subscription.leave() }
-  const subscription = join(client, request as never, {
+  const subscription = joinProcedure(apiOf(client)[name], input as never, {
     onJoin ({ recovered, result }) {
       room.joins.push({ recovered, result })
       if (!recovered) room.messages = []

@@ -87,15 +87,15 @@ const startRooms = (t: Teardown) => startNodes(t, 'recipes/end-room', { endedRoo
 void t.test('ending a room ends its joins on all nodes, and keeps other rooms', async (t) => {
   const { near, far } = await startRooms(t)
   const client = openClient(t, far.url('/ws/meetings'))
-  const ended = await joinRoom(client, { event: 'open', room: 'a' })
-  const other = await joinRoom(client, { event: 'open', room: 'b' })
+  const ended = await joinRoom(client, { room: 'a' })
+  const other = await joinRoom(client, { room: 'b' })
 
   t.equal((await sendJson(near.http('/rooms/a'), 'DELETE')).status, 204)
   await until(() => ended.errors.length === 1)
-  t.match(ended.errors[0], { statusCode: 403 })
+  t.match(ended.errors[0], { statusCode: 410, code: 'ROOM_ENDED' })
 
   for (const room of ['a', 'b']) {
-    near.app.websock.broadcast(`room ${room}`, { event: 'said', text: room })
+    near.app.websock.broadcast(`room ${room}`, { text: room })
   }
   await until(() => other.messages.length === 1)
   t.strictSame([ended.messages, other.joins.length], [[], 1])
@@ -103,7 +103,7 @@ void t.test('ending a room ends its joins on all nodes, and keeps other rooms', 
 
 void t.test('a room that has ended during a broker outage rejects the rejoin', async (t) => {
   const { network, farEngine, near, far } = await startRooms(t)
-  const room = await joinRoom(openClient(t, far.url('/ws/meetings')), { event: 'open', room: 'a' })
+  const room = await joinRoom(openClient(t, far.url('/ws/meetings')), { room: 'a' })
   network.goDown(farEngine)
   await sendJson(near.http('/rooms/a'), 'DELETE')
   network.goUp(farEngine)
@@ -119,6 +119,6 @@ void t.test('a join is retried if the room cannot be checked', async (t) => {
   }
   const server = await startPlugin(t, 'recipes/end-room', { options: { endedRooms: { has } } })
   const client = openClient(t, server.url('/ws/meetings'))
-  const room = await joinRoom(client, { event: 'open', room: 'a' })
+  const room = await joinRoom(client, { room: 'a' })
   t.strictSame([room.errors, checks], [[], 2])
 })

@@ -3,7 +3,7 @@ import { startProxy } from '../helpers/proxy.ts'
 import { until } from '../helpers/until.ts'
 import { createNetwork, joinRoom, openClient, startPlugin } from './helpers.ts'
 
-const HALL = { event: 'open', room: 'hall' }
+const HALL = { room: 'hall' }
 
 void t.test('summarizes many joins and leaves in few messages, on two nodes', async (t) => {
   const network = createNetwork()
@@ -37,7 +37,7 @@ void t.test('rejects an invalid room, and rejoins the valid one after a restart'
   const before = await startPlugin(t, 'recipes/large-room')
   const proxy = await startProxy(t, before.port)
   const client = openClient(t, `ws://127.0.0.1:${proxy.port}/ws/large-rooms?nick=ann`)
-  const invalid = await joinRoom(client, { event: 'open', room: '' })
+  const invalid = await joinRoom(client, { room: '' })
   t.match(invalid.errors, [{ statusCode: 400 }])
   const hall = await joinRoom(client, HALL)
 

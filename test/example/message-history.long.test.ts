@@ -5,12 +5,12 @@ import { startProxy } from '../helpers/proxy.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 import {
-  bundle, createNetwork, findCodeBlock, joinRoom, openClient, servePage, startPlugin,
+  apiOf, bundle, createNetwork, findCodeBlock, joinRoom, openClient, servePage, startPlugin,
   type AnyClient, type PluginSetup
 } from './helpers.ts'
 
 const GUIDE = 'example/recipes/unsent-messages.md'
-const LOBBY = { event: 'open', room: 'lobby' }
+const LOBBY = { room: 'lobby' }
 const skip = skipWithout('chromium')
 
 const script = bundle(
@@ -41,8 +41,8 @@ async function start (t: Teardown, websock: PluginSetup['websock'] = {}) {
   }
 }
 
-const say = (client: AnyClient, text: string, fields: object = {}) =>
-  client.request({ event: 'say', room: 'lobby', text, ...fields }, { retry: true })
+const say = (client: AnyClient, text: string, options: object = {}): Promise<unknown> =>
+  apiOf(client).say({ room: 'lobby', text }, { retry: true, ...options })
 
 async function type (page: Page, text: string): Promise<void> {
   await page.fill('input', text)
@@ -146,7 +146,7 @@ void t.test('acknowledges a retried message after a broker outage', async (t) =>
   await until(() => reloaded.getSnapshot().status !== 'open' || room.joins.length > 1)
   network.goUp()
 
-  t.equal(await retry, null)
+  t.equal(await retry, undefined)
   await say(reloaded, 'last')
   const fromAnn = (await receivedAfter('ann: last')).filter((text) => text.startsWith('ann'))
   t.strictSame(fromAnn, ['ann: hello', 'ann: last'])

@@ -4,17 +4,17 @@ import { startProxy } from '../helpers/proxy.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 import {
-  createNetwork, errorOf, joinRoom, openClient, startPlugin, type AnyClient, type PluginSetup,
-  type Room
+  apiOf, createNetwork, errorOf, joinRoom, openClient, startPlugin, type AnyClient,
+  type PluginSetup, type Room
 } from './helpers.ts'
 
-const LOBBY = { event: 'open', room: 'lobby' }
+const LOBBY = { room: 'lobby' }
 
 const start = (t: Teardown, setup?: PluginSetup) => startPlugin(t, 'recipes/message-history', setup)
 const urlOf = ({ port }: { port: number }, nick: string) =>
   `ws://127.0.0.1:${port}/ws/rooms?nick=${nick}`
-const say = (client: AnyClient, text: string, fields: object = {}) =>
-  client.request({ event: 'say', room: 'lobby', text, ...fields }, { retry: true })
+const say = (client: AnyClient, text: string, options: object = {}): Promise<unknown> =>
+  apiOf(client).say({ room: 'lobby', text }, { retry: true, ...options })
 
 /** Waits for a message, and returns everything that the room shows then. */
 async function shownAfter (room: Room, last: string): Promise<string[]> {
@@ -89,8 +89,8 @@ for (const [ref, echoed] of [[73518264, 73518264], [null, null], ['', null]] as 
     const lamp = await connect(t, urlOf(server, 'lamp'))
 
     const send = (text: string, ref: unknown) =>
-      lamp.askJson({ event: 'say', room: 'lobby', text, ref })
-    t.strictSame(await send('on', ref), { $reply: echoed, result: null })
+      lamp.askJson({ $call: 'say', input: { room: 'lobby', text }, ref })
+    t.strictSame(await send('on', ref), { $reply: echoed })
     await send('off', typeof ref === 'number' ? ref + 1 : ref)
 
     t.strictSame(await shownAfter(room, 'lamp: off'), ['lamp: on', 'lamp: off'])
@@ -110,7 +110,7 @@ void t.test('keeps the messages of two users who use the same refs apart', async
   const results = await Promise.all(refs.map((ref) => say(ann, ref, { ref })))
   await joining
 
-  t.strictSame(results, [null, null, null])
+  t.strictSame(results, [undefined, undefined, undefined])
   t.strictSame(
     await shownAfter(room, 'ann: 3'), ['bob: 1', 'bob: 2', 'bob: 3', 'ann: 1', 'ann: 2', 'ann: 3']
   )

@@ -13,7 +13,7 @@ async function start (t: Teardown, setup?: PluginSetup) {
     proxy,
     listenAs (user: string): Promise<Room> {
       const client = openClient(t, `ws://127.0.0.1:${proxy.port}/ws/notices?user=${user}`)
-      return joinRoom(client, { event: 'notices' })
+      return joinRoom(client, undefined, 'notices')
     },
     async notify (user: string, text: string): Promise<number> {
       return (await sendJson(server.http(`/notices/${user}`), 'POST', { id: text, text })).status

@@ -8,7 +8,7 @@ import { startServerProcess } from '../helpers/server-process.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 import {
-  errorOf, joinRoom, openClient, sendJson, startPlugin, untilClosed, type AnyClient
+  apiOf, errorOf, joinRoom, openClient, sendJson, startPlugin, untilClosed, type AnyClient
 } from './helpers.ts'
 
 interface Node { readonly port: number }
@@ -42,8 +42,8 @@ async function play (t: Teardown, { port }: Node): Promise<AnyClient> {
   return openClient(t, `ws://127.0.0.1:${port}/ws/game?name=ann&session=${session}`)
 }
 
-const act = (client: AnyClient, event: 'walk' | 'pay', fields: object = {}) =>
-  client.request({ event, ...fields }, { retry: true })
+const act = (client: AnyClient, name: 'walk' | 'pay', options: object = {}) =>
+  apiOf(client)[name](undefined, { retry: true, ...options })
 
 async function startGame (t: Teardown) {
   const { db } = await createTable(t, 'player')
@@ -106,8 +106,8 @@ void t.test('takeover: does not charge a payment that the database rejects', opt
 const openBidder = (t: Teardown, { port }: Node, nick: string) =>
   openClient(t, `ws://127.0.0.1:${port}/ws/auction?nick=${nick}`)
 const bid = (client: AnyClient, amount: number): Promise<any> =>
-  client.request({ event: 'bid', id: 'vase', amount })
-const WATCH = { event: 'watch', id: 'vase' }
+  apiOf(client).bid({ id: 'vase', amount })
+const WATCH = { id: 'vase' }
 
 async function startAuction (t: Teardown) {
   const { db } = await createTable(t, 'room')
@@ -130,7 +130,7 @@ void t.test('auction: rejects a bid after the deadline', options, async (t) => {
   await bid(ann, 10)
   await server.db.query('UPDATE rooms SET due = now()')
   t.match(await errorOf(bid(ann, 11)), { statusCode: 409, code: 'SOLD' })
-  t.match(await ann.request({ event: 'read', id: 'vase' }), { price: 10, dueAt: null })
+  t.match(await apiOf(ann).read({ id: 'vase' }), { price: 10, dueAt: null })
 })
 
 void t.test('auction: a watcher gets the current lot after a reconnect', options, async (t) => {

@@ -2,7 +2,7 @@ import t from 'tap'
 import { startProxy } from '../helpers/proxy.ts'
 import type { Teardown } from '../helpers/server.ts'
 import {
-  errorOf, openClient, sendJson, startPlugin, untilClosed, type AnyClient
+  apiOf, errorOf, openClient, sendJson, startPlugin, untilClosed, type AnyClient
 } from './helpers.ts'
 
 const ENDED = { code: 4409, reason: 'the session has ended' }
@@ -21,7 +21,7 @@ async function start (t: Teardown) {
   return { server, proxy, laptop, playOnPhone: () => play(server.port) }
 }
 
-const walk = (client: AnyClient) => client.request({ event: 'walk' }, { retry: true })
+const walk = (client: AnyClient) => apiOf(client).walk(undefined, { retry: true })
 
 void t.test('a new device replaces the connection and continues with its state', async (t) => {
   const { laptop, playOnPhone } = await start(t)
@@ -49,7 +49,7 @@ void t.test('a laptop that wakes up does not take over from the phone', async (t
 
 void t.test('an invalid request leaves the state unchanged', async (t) => {
   const { laptop } = await start(t)
-  t.match(await errorOf(laptop.request({ event: 'fly' })), { statusCode: 400 })
+  t.match(await errorOf(apiOf(laptop).fly()), { statusCode: 400 })
   t.strictSame(await walk(laptop), { steps: 2 })
 })
 
