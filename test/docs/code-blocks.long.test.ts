@@ -25,8 +25,8 @@ const ELSEWHERE = new Map([
   ['docs/deployment/runtimes.md 1', 'runtimes/runtimes.long.test.ts; it needs the types of Bun'],
   ['docs/deployment/runtimes.md 2', 'not in CI, as the page says: it needs NestJS'],
   ['docs/deployment/multiple-processes.md 2', 'engines/local-log.test.ts; not in Node 20'],
-  ['docs/deployment/observability.md 3', 'telemetry/opentelemetry.test.ts runs it'],
-  ['docs/deployment/observability.md 4', 'telemetry/opentelemetry.test.ts runs it']
+  ['example/recipes/opentelemetry.md 1', 'telemetry/opentelemetry.test.ts runs it'],
+  ['example/recipes/opentelemetry.md 2', 'telemetry/opentelemetry.test.ts runs it']
 ])
 /** The languages of blocks without code of this library. */
 const OTHER_LANGUAGES = ['', 'html', 'json', 'nginx', 'promql', 'sh', 'sql', 'text', 'yaml']

@@ -131,12 +131,12 @@ void t.test('each documented log message is listed once and exists in src/', asy
   for (const line of lines) t.ok(source.includes(line.replace(/^… ?|: …$/g, '')), line)
 })
 
-const OBSERVING = readPage('docs/deployment/observability.md')
+const METRICS_PAGE = readPage('docs/reference/metrics.md')
 
-void t.test('the monitoring page lists exactly the metrics and their labels', (t) => {
+void t.test('the reference lists exactly the metrics and their labels', (t) => {
   const namesIn = (cell = ''): string[] =>
     [...cell.matchAll(/`(\w+)`/g)].map(([, name = '']) => name)
-  const rows = tableUnder('Metrics', OBSERVING).flatMap(([labels, names]) =>
+  const rows = tableUnder('Metrics', METRICS_PAGE).flatMap(([labels, names]) =>
     namesIn(names).map((name) => ({
       name: name.replace('websocket_', ''),
       type: name.endsWith('_total') ? 'counter' : 'gauge',
@@ -151,16 +151,16 @@ void t.test('the monitoring page lists exactly the metrics and their labels', (t
   t.end()
 })
 
-void t.test('the monitoring page lists exactly the diagnostics channels', (t) => {
-  const rows = [...OBSERVING.matchAll(/^\| `(fastify-websock:[\w:]+)` \|/gm)]
+void t.test('the reference lists exactly the diagnostics channels', (t) => {
+  const rows = [...METRICS_PAGE.matchAll(/^\| `(fastify-websock:[\w:]+)` \|/gm)]
     .map(([, name]) => name)
   t.strictSame(rows.sort(), Object.values(channels).map(({ name }) => name).sort())
-  t.match(OBSERVING, /tracingChannel\('fastify-websock:callback'\)/)
+  t.match(METRICS_PAGE, /tracingChannel\('fastify-websock:callback'\)/)
   t.end()
 })
 
 void t.test('the monitoring page lists exactly the fields of the connection log', (t) => {
-  const rows = tableUnder('Connection log', OBSERVING)
+  const rows = tableUnder('Connection log', readPage('docs/deployment/observability.md'))
     .flatMap(([names = '']) => names.replaceAll('`', '').split(', '))
   t.strictSame(rows, CONNECTION_LOG_FIELDS)
   t.end()

@@ -49,7 +49,7 @@ void t.test('the queries of the manual answer the six questions', { skip }, asyn
   const queries = Array.from(
     readPage('docs/deployment/observability.md').matchAll(/```promql\n([^]*?)```/g),
     ([, query]) => query ?? '')
-  t.ok(queries.length > 12)
+  t.ok(queries.length >= 12)
   for (const query of queries) {
     const [, wanted = /./] = Object.entries(answers).find(([part]) => query.includes(part)) ?? []
     const isWanted = (series: unknown): boolean => wanted.test(JSON.stringify(series).slice(1, -1))

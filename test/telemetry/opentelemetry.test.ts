@@ -117,7 +117,7 @@ interface Span {
 
 /** Runs the guide's two code blocks and then the program, and returns the finished spans. */
 async function runWithRecipe (t: Test, program: string): Promise<Span[]> {
-  const blocks = readPage('docs/deployment/observability.md')
+  const blocks = readPage('example/recipes/opentelemetry.md')
     .matchAll(/<!-- recipe[^>]*-->\s+```js\n([^]*?)```/g)
   const recipe = Array.from(blocks, ([, code]) => code).join('')
     .replace('/* spanProcessors, resource */',

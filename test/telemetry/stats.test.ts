@@ -189,9 +189,9 @@ void t.test('counts a broadcast once per recipient', async (t) => {
   t.match(stats(), { topics: 1, subscriptions: 3, presence: { here: 0, nodes: 1 } })
 })
 
-void t.test('docs/deployment/observability.md has each field', async (t) => {
+void t.test('docs/reference/metrics.md has each field', async (t) => {
   const { stats, route } = read(await startRoute(t, {}))
-  const page = readPage('docs/deployment/observability.md')
+  const page = readPage('docs/reference/metrics.md')
   const table = /^## Stats[^]*?^## /m.exec(page)?.[0] ?? ''
   const fields = [...Object.keys(stats()), ...Object.keys(route())]
   t.ok(fields.length > 20)

@@ -1,7 +1,7 @@
 import type { Prepared } from './sqlite.ts'
 
 /*
- * SQLite file format 1, which docs/reference/storage-formats.md describes. Processes of several
+ * SQLite file format 1, which ../STORAGE.md describes. Processes of several
  * releases share the file during a rolling deploy, so only additive changes are possible.
  *
  * The entries of a topic are numbered consecutively. The first number is the time in microseconds

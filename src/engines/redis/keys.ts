@@ -5,7 +5,7 @@ export const NEWEST_SUFFIX = ':newest'
 
 /**
  * The names of one topic's channel and keys, which all map to the same cluster slot. They are a
- * stored format: docs/reference/storage-formats.md describes the contents, and no name may change.
+ * stored format: ../STORAGE.md describes the contents, and no name may change.
  */
 export class TopicKeys {
   readonly topic: string
