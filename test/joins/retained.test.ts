@@ -21,5 +21,5 @@ void t.test('a plain join needs no collection of its own', async (t) => {
   })
   const bytes = Math.round(retained / (10 * JOINS_PER_PEER))
   // A map or a set takes about 200 bytes, even for one element.
-  t.ok(bytes < 560, `${bytes} bytes per join`)
+  t.ok(bytes < 480, `${bytes} bytes per join`)
 })
