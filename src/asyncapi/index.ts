@@ -13,6 +13,7 @@ export type {
   AsyncApiServer,
   AsyncApiTag,
   AsyncApiWsBinding,
+  DescribedProcedure,
   DescribedRoute,
   DocumentSchema
 } from './types.ts'

@@ -48,9 +48,11 @@ const OMITTED_KEYWORDS = new Set([
 
 /**
  * Returns a JSON Schema unchanged, and converts a schema that implements Standard JSON Schema.
- * Throws a TypeError for anything else.
+ * Throws a TypeError for anything else. `hasDates` is for procedures, whose frames carry dates.
  */
-export function toJsonSchema (schema: unknown, side: Side): SchemaObject {
+export function toJsonSchema (
+  schema: unknown, side: Side, { hasDates = false } = {}
+): SchemaObject {
   if (typeof schema === 'boolean') return toObject(schema)
   // Schemas of some libraries are functions or classes.
   if (!isObject(schema) && typeof schema !== 'function') {
@@ -58,7 +60,8 @@ export function toJsonSchema (schema: unknown, side: Side): SchemaObject {
   }
   if (isStandard(schema)) {
     const { vendor, jsonSchema } = schema['~standard']
-    const options = vendor === 'zod' ? { libraryOptions: { unrepresentable: 'any' } } : {}
+    const libraryOptions = { unrepresentable: 'any', ...hasDates && { override: describeZodDate } }
+    const options = vendor === 'zod' ? { libraryOptions } : {}
     const converted = jsonSchema?.[side]({ target: 'draft-07', ...options })
     if (isObject(converted)) return converted
   }
@@ -69,6 +72,17 @@ export function toJsonSchema (schema: unknown, side: Side): SchemaObject {
     )
   }
   return schema as SchemaObject
+}
+
+/** What zod passes to `override` for each schema that it has converted. */
+interface ZodConversion {
+  readonly zodSchema: { readonly _zod: { readonly def: { readonly type: string } } }
+  readonly jsonSchema: object
+}
+
+function describeZodDate ({ zodSchema, jsonSchema }: ZodConversion): void {
+  if (zodSchema._zod.def.type !== 'date') return
+  Object.assign(jsonSchema, { type: 'string', format: 'date-time', 'x-date': true })
 }
 
 /** Returns the library of a Standard Schema, such as `zod`. */

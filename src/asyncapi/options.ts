@@ -18,12 +18,14 @@ export interface AsyncApiOptions {
   /** The security schemes that routes refer to in `schema.security`. */
   readonly securitySchemes?: Readonly<Record<string, AsyncApiSecurityScheme>>
   /**
-   * Returns the schema and URL to document for a route. Use it to convert schemas that are not JSON
-   * Schema, or to add descriptions.
+   * Returns the schema, URL and procedures to document for a route. Use it to convert schemas that
+   * are not JSON Schema, to add descriptions, or to omit a procedure.
    */
   readonly transform?: (route: DescribedRoute) => {
     readonly schema: FastifySchema
     readonly url: string
+    /** Default: the procedures as they are declared. */
+    readonly procedures?: DescribedRoute['procedures']
   }
   /** Omits a route from the document by returning true, like `schema.hide: true`. */
   readonly hide?: (route: DescribedRoute) => boolean

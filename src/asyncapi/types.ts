@@ -1,4 +1,5 @@
 import type { FastifySchema, RouteOptions } from 'fastify'
+import type { ProcedureKind } from '../wire/procedure.ts'
 
 /** A JSON Schema (draft 07) in a document. Its references point into `components.schemas`. */
 export type DocumentSchema = Readonly<Record<string, unknown>>
@@ -103,8 +104,10 @@ export interface AsyncApiMessage {
   readonly examples?: ReadonlyArray<{ readonly payload: unknown }>
   /** Where the payload has the ref that links a request or join to its replies. */
   readonly correlationId?: { readonly location: string }
-  /** The message's part in the protocol of `replies` and `joins`. Unset for other messages. */
+  /** The message's part in the protocol of calls, requests and joins. Unset for others. */
   readonly 'x-role'?: 'request' | 'join' | 'result' | 'error' | 'leave' | 'ended'
+  /** Set on the message that calls a procedure. Its `name` is the procedure's path. */
+  readonly 'x-procedure-kind'?: ProcedureKind
   /** Set if the message is sent in binary frames instead of text frames. */
   readonly 'x-opcode'?: 'binary'
 }
@@ -194,6 +197,24 @@ export interface DescribedRoute {
   readonly url: string
   /** The options that the route was declared with. */
   readonly route: RouteOptions
+  /** The route's procedures by path, such as `cards.move`. Absent if it has none. */
+  readonly procedures?: Readonly<Record<string, DescribedProcedure>> | undefined
+}
+
+/** The schemas of one procedure, as `transform` gets and returns them. */
+export interface DescribedProcedure {
+  /** `query`, `mutation`, `stream` or `join`. */
+  readonly kind: ProcedureKind
+  /** The schema of its input. */
+  readonly input?: object | undefined
+  /** The schema of its result. Without one, the document allows any value. */
+  readonly output?: object | undefined
+  /** The schema of the messages of a stream or a join. */
+  readonly message?: object | undefined
+  /** The schema of `data` by error code, including the errors of its builder. */
+  readonly errors: Readonly<Record<string, object>>
+  /** The description of its call in the document, which `transform` can add. */
+  readonly description?: string | undefined
 }
 
 /** The type of `app.asyncapi`. */
