@@ -1,4 +1,5 @@
 import { Console } from './console.mjs'
+import { withDates } from './dates.mjs'
 import { disclosure, h, hashOf, inline, prose } from './dom.mjs'
 import { isRequest } from './requests.mjs'
 import { sample } from './sample.mjs'
@@ -65,8 +66,8 @@ function messageView (message, channel, model, tryIt) {
   const { key, action, name, title, summary, description = '', deprecated } = message
   const view = disclosure('details.message', [
     h('code', name),
-    isRequest(message) && h('span.tag', message['x-role']),
-    h('span.quiet', title ?? summary ?? description.split('\n')[0]),
+    isRequest(message) && h('span.tag', message['x-procedure-kind'] ?? message['x-role']),
+    h('span.quiet', inline(title ?? summary ?? description.split('\n')[0])),
     deprecated && h('span.warning', 'deprecated')
   ], () => messageContent(message, model, h('div.actions',
     h('a', { href: hashOf('channels', channel.id, key) }, 'Link'),
@@ -77,7 +78,7 @@ function messageView (message, channel, model, tryIt) {
 
 function messageContent ({ description, contentType, payload, examples, ...rest }, model, actions) {
   const isJson = /json/.test(contentType)
-  const shown = examples ?? (isJson ? [{ payload: sample(payload, model) }] : [])
+  const shown = examples ?? (isJson ? [{ payload: generateExample(payload, model) }] : [])
   return h('div',
     actions,
     prose(description),
@@ -92,4 +93,8 @@ function messageContent ({ description, contentType, payload, examples, ...rest 
       h('code', reply.name),
       h('span.quiet', reply.summary)
     ], () => messageContent(reply, model))))
+}
+
+function generateExample (schema, model) {
+  return JSON.parse(withDates(JSON.stringify(sample(schema, model)), schema, model))
 }

@@ -1,9 +1,10 @@
 import { check } from './check.mjs'
+import { withDates } from './dates.mjs'
 import { h } from './dom.mjs'
 import { createForm } from './form.mjs'
 import { Log } from './log.mjs'
 import { parse, parseBytes, show } from './payload.mjs'
-import { isRequest, RequestTracker, withRef } from './requests.mjs'
+import { isCall, isRequest, RequestTracker, withRef } from './requests.mjs'
 import { sample } from './sample.mjs'
 
 const CLOSE_CODES = {
@@ -35,7 +36,7 @@ export class Console {
   #form
   #socket
   #log = new Log()
-  /** Undefined unless the channel has requests or joins. */
+  /** Undefined unless the channel has procedures, requests or joins. */
   #requests
   #state = h('output.state')
   #connectButton = h('button.primary', { type: 'submit' })
@@ -69,11 +70,12 @@ export class Console {
     this.#model = model
     this.#form = createForm(channel, model)
     if (channel.receive.some(isRequest)) {
-      const leave = channel.receive.find((message) => message['x-role'] === 'leave')
-      this.#requests = new RequestTracker((text) => this.#send(leave, text))
+      this.#requests = new RequestTracker((key, value) => {
+        this.#send(channel.receive.find((message) => message.key === key), JSON.stringify(value))
+      })
     }
-    this.#picker.append(...channel.receive.map(({ key, name, title }) =>
-      h('option', { value: key }, title ? `${name} — ${title}` : name)))
+    this.#picker.append(...channel.receive.map((message) =>
+      h('option', { value: message.key }, labelOf(message))))
     const toggle = (event) => {
       event.preventDefault()
       if (this.#socket === undefined) this.#open()
@@ -184,7 +186,7 @@ export class Console {
   /** Fills the editor with an example, or with a sample of the schema. */
   #fill (index) {
     const message = this.#message
-    const generate = () => isJson(message) ? sample(message.payload, this.#model) : ''
+    const generate = () => isJson(message) ? sample(schemaToFill(message), this.#model) : ''
     const examples = message.examples ?? [{ payload: generate() }]
     const { payload } = examples[index % examples.length]
     this.#nextExample = index + 1
@@ -218,13 +220,18 @@ export class Console {
     const selected = this.#message
     if (isBinary(selected)) return this.#send(selected, parseBytes(text) ?? text)
     const message = this.#findEdited(text) ?? selected
-    this.#send(message, isRequest(message) && isJson(message) ? withRef(text) : text)
+    if (!isRequest(message) || !isJson(message)) return this.#send(message, text)
+    const marked = isCall(message) ? withDates(text, message.payload, this.#model) : text
+    this.#send(message, withRef(marked))
   }
 
   /** Finds the editor's message, which the user may have changed to another kind of request. */
   #findEdited (text) {
     const parsed = parse(text)
     if (this.#requests === undefined || parsed === undefined) return undefined
+    const call = this.#channel.receive
+      .find((message) => isCall(message) && message.name === parsed.value?.$call)
+    if (call !== undefined) return call
     const matching = [this.#message, ...this.#channel.receive]
       .filter((message) => isJson(message) && this.#matches(message, parsed.value))
     // With `typed()`, a catch-all message matches requests too.
@@ -237,6 +244,18 @@ export class Console {
     const tracked = this.#requests?.sent(message, parseData(data)?.value)
     this.#log.add('up', () => ({ name: message.name, ...describe(data), ...tracked }))
   }
+}
+
+function labelOf ({ name, title, 'x-procedure-kind': kind }) {
+  const about = title ?? kind
+  return about ? `${name} — ${about}` : name
+}
+
+/** The sample of a call shows its input even if that is optional. */
+function schemaToFill (message) {
+  const { payload } = message
+  if (!isCall(message) || payload.properties.input === undefined) return payload
+  return { ...payload, required: [...payload.required, 'input'] }
 }
 
 function parseData (data) {

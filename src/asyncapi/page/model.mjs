@@ -1,3 +1,5 @@
+const MAX_WORDS_IN_NAME = 3
+
 /**
  * The document, indexed for the page. Each channel lists its messages by direction, in `receive`
  * and `send`. The replies to a request are listed with that request instead.
@@ -13,7 +15,7 @@ export class Model {
     for (const operation of Object.values(operations)) {
       this.#addOperation(operation, byId.get(nameOf(operation.channel)))
     }
-    this.channels = [...byId.values()]
+    this.channels = [...byId.values()].sort((one, other) => rankOf(one) - rankOf(other))
   }
 
   /** Follows references, and returns the schema. An unknown target gives an empty schema. */
@@ -28,6 +30,7 @@ export class Model {
   #addOperation ({ action, messages, reply, security = [], description }, channel) {
     const list = (references, direction) => references.map(nameOf).map((key) => {
       const { title, ...message } = channel.messages[key]
+      message.name = this.#displayName(key, channel.messages[key])
       // Omit a title that only repeats the name.
       return { key, action: direction, ...message, ...title !== message.name && { title } }
     })
@@ -44,6 +47,15 @@ export class Model {
     channel.securityNote = description
   }
 
+  /** Improves the names that the generator gives to messages without a discriminator. */
+  #displayName (key, { name, title, payload }) {
+    if (key.startsWith('answer.')) return name.replace(/^message(?=$| \d+$)/, 'answer')
+    // A title that is a sentence describes the message, and its fields name it better.
+    const isSentence = name === title && name.split(' ').length > MAX_WORDS_IN_NAME
+    const { required = [] } = this.resolve(payload)
+    return isSentence && required.length > 0 ? `{ ${required.join(', ')} }` : name
+  }
+
   #resolveSecurity (scheme) {
     return scheme.$ref === undefined
       ? scheme
@@ -53,6 +65,14 @@ export class Model {
   #at (reference) {
     return reference.split('/').slice(1).reduce((value, key) => value?.[key], this.document)
   }
+}
+
+/** Channels with procedures are listed first, and those without any schema last. */
+function rankOf ({ messages }) {
+  const all = Object.entries(messages)
+  if (all.some(([, message]) => 'x-procedure-kind' in message)) return 0
+  const isRaw = ([key, { summary }]) => /\.(text|binary)$/.test(key) && summary !== undefined
+  return all.every(isRaw) ? 2 : 1
 }
 
 export function isObject (value) {

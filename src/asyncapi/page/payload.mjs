@@ -22,6 +22,13 @@ export function parse (text) {
   }
 }
 
+/** Adds a field to an object's JSON. It edits the text, because `JSON.parse` rounds numbers. */
+export function appendField (json, name, value) {
+  const head = json.trimEnd().slice(0, -1).trimEnd()
+  const separator = head.endsWith('{') ? '' : ','
+  return `${head}${separator}${JSON.stringify(name)}:${JSON.stringify(value)}}`
+}
+
 /** Indents JSON by two spaces. It works on tokens, because `JSON.parse` rounds large numbers. */
 export function indent (json) {
   const tokens = json.match(TOKEN) ?? []

@@ -1,16 +1,23 @@
+import { CallRow } from './call-row.mjs'
 import { h } from './dom.mjs'
 import { isObject } from './model.mjs'
-import { parse } from './payload.mjs'
+import { appendField, parse } from './payload.mjs'
+
+/** A call is listed, so that it can be cancelled, when it has had no reply for this long. */
+const SLOW_CALL_MS = 300
+/** Paces a fast stream to one window per delay, which keeps the page responsive. */
+const ACK_DELAY_MS = 50
+const CANCELLED = 499
 
 /**
- * Follows the requests and joins of the console's connection: matches replies to requests, assigns
- * broadcasts to joins, and lists the joins with a button to leave each.
+ * Follows the calls, requests and joins of the console's connection: matches replies and messages
+ * to them, acknowledges the messages of streams, and lists what can be left or cancelled.
  *
  * `sent` and `received` return what the log shows about a message: a `tag`, and for the library's
  * own messages also a `name` and a `warning`.
  */
 export class RequestTracker {
-  element = h('ul.joins', { 'aria-label': 'Joins' })
+  element = h('ul.joins', { 'aria-label': 'Joins and running calls' })
   /** The requests that await a reply, oldest first. */
   #pending = []
   /** The active joins, by their ref as a string. */
@@ -18,7 +25,7 @@ export class RequestTracker {
   #count = 0
   #send
 
-  /** `send` sends the text of a leave message. */
+  /** `send` sends a control message. It gets the message's key in the document, and its value. */
   constructor (send) {
     this.#send = send
   }
@@ -29,84 +36,142 @@ export class RequestTracker {
     this.element.replaceChildren()
   }
 
+  // ── sent messages
+
   /** Records a sent message. `message` is its description in the document. */
   sent (message, value) {
     if (!isObject(value)) return {}
-    if (message['x-role'] === 'leave') return { tag: this.#endJoin(value.$leave, 'left')?.label }
+    if (message['x-role'] === 'leave') return { tag: this.#leave(value.$leave)?.label }
+    if (message.key === 'ack') return { tag: this.#findPending(value.$ack)?.label }
     if (!isRequest(message)) return {}
-    const { ref, since, ...fields } = value
-    // The name already shows the discriminator.
-    const shown = Object.values(fields).filter((field) => field !== message.name)
+    const label = `#${++this.#count}`
     const request = {
-      ref: ref === undefined || ref === '' ? null : ref,
+      ref: value.ref === undefined || value.ref === '' ? null : value.ref,
       name: message.name,
-      label: `#${++this.#count}`,
+      label,
+      title: `${message.name} ${label}`,
+      isCall: isCall(message),
       isJoin: message['x-role'] === 'join',
-      summary: JSON.stringify(shown).slice(1, -1),
-      sentAt: performance.now()
+      isStream: message['x-procedure-kind'] === 'stream',
+      summary: summarize(message, value),
+      sentAt: performance.now(),
+      window: value.window,
+      acknowledged: 0
     }
     this.#pending.push(request)
-    return { tag: request.label }
+    if (request.isStream) this.#list(request, 'running')
+    else if (request.isCall) {
+      request.timer = setTimeout(() => this.#list(request, 'running'), SLOW_CALL_MS)
+    }
+    return { tag: label }
   }
+
+  /** A call without a reply stays pending, because the server decides how it ends. */
+  #leave (ref) {
+    const request = this.#findPending(ref)
+    if (request !== undefined) request.isLeft = true
+    return this.#endJoin(ref, 'left') ?? request
+  }
+
+  // ── received messages
 
   received (value) {
     if (!isObject(value)) return {}
     if ('$reply' in value) return this.#handleReply(value)
-    if ('$ended' in value) {
-      const join = this.#endJoin(value.$ended, 'revoked')
-      const name = `${join?.name ?? 'join'} revoked`
-      return { name, tag: join?.label, warning: describeError(value.error) }
-    }
+    if ('$ended' in value) return this.#handleEnded(value)
+    const call = '$to' in value &&
+      (this.#joins.get(String(value.$to)) ?? this.#findPending(value.$to))
+    if (call && call.isCall) return this.#handleOwnMessage(call, value)
     const joins = [...this.#joins.values()].filter(({ topics }) => topics.includes(value.$topic))
-    for (const join of joins) join.status.textContent = `${++join.received} received`
-    return { tag: joins.map(({ name, label }) => `${name} ${label}`).join(', ') }
+    for (const join of joins) join.row.countMessage()
+    return {
+      ...joins[0]?.isCall && { name: `${joins[0].name} message` },
+      tag: joins.map(({ title }) => title).join(', ')
+    }
+  }
+
+  #handleReply ({ $reply, error, topics = [] }) {
+    const request = this.#findPending($reply)
+    const warning = error && describeError(error)
+    const outcome = error === undefined ? 'result' : 'error'
+    if (request === undefined) return { name: `${outcome} reply`, warning }
+    this.#pending.splice(this.#pending.indexOf(request), 1)
+    clearTimeout(request.timer)
+    // The server replaces an earlier join with the same ref, even if the new one fails.
+    if (request.isJoin) this.#endJoin(request.ref, 'replaced')
+    if (request.isJoin && error === undefined) this.#addJoin(request, topics)
+    else if (request.isStream) request.row.end(stateAfter(error))
+    else request.row?.element.remove()
+    const ms = Math.round(performance.now() - request.sentAt)
+    const name = `${request.name} ${request.isStream && error === undefined ? 'end' : outcome}`
+    return { name, tag: `${request.label} · ${ms} ms`, warning }
+  }
+
+  #handleEnded ({ $ended, error }) {
+    const state = error === undefined ? 'completed' : 'revoked'
+    const join = this.#endJoin($ended, state)
+    const warning = error && describeError(error)
+    return { name: `${join?.name ?? 'join'} ${state}`, tag: join?.label, warning }
+  }
+
+  /** Handles a frame with `$to`. */
+  #handleOwnMessage (call, value) {
+    if (Array.isArray(value.topics)) {
+      call.topics = value.topics
+      return { name: `${call.name} topics`, tag: call.label }
+    }
+    call.received = call.row?.countMessage()
+    if (call.isStream) this.#scheduleAck(call)
+    return { name: `${call.name} message`, tag: call.label }
+  }
+
+  /** Acknowledges when half of the window is used. A stream without a window needs no `$ack`. */
+  #scheduleAck (stream) {
+    const isDue = stream.received - stream.acknowledged >= stream.window / 2
+    if (!isDue || stream.timer !== undefined) return
+    stream.timer = setTimeout(() => {
+      stream.timer = undefined
+      stream.acknowledged = stream.received
+      this.#send('ack', { $ack: stream.ref, count: stream.received })
+    }, ACK_DELAY_MS)
   }
 
   /** Ends all joins, and returns the names of the requests that will get no reply. */
   closed () {
     for (const ref of [...this.#joins.keys()]) this.#endJoin(ref, 'disconnected')
-    return this.#pending.splice(0).map(({ name, label }) => `${name} ${label}`)
-  }
-
-  #handleReply ({ $reply, error, topics }) {
-    const index = this.#pending.findIndex(({ ref }) => ref === $reply)
-    const [request] = index < 0 ? [] : this.#pending.splice(index, 1)
-    const outcome = error === undefined ? 'result' : 'error'
-    const warning = error && describeError(error)
-    if (request === undefined) return { name: `${outcome} reply`, warning }
-    if (request.isJoin) {
-      // The server replaces an earlier join with the same ref, even if the new one fails.
-      this.#endJoin(request.ref, 'replaced')
-      if (error === undefined) this.#addJoin(request, topics ?? [])
+    const unanswered = this.#pending.splice(0)
+    for (const { timer, row } of unanswered) {
+      clearTimeout(timer)
+      row?.end('disconnected')
     }
-    const ms = Math.round(performance.now() - request.sentAt)
-    return { name: `${request.name} ${outcome}`, tag: `${request.label} · ${ms} ms`, warning }
+    return unanswered.map(({ title }) => title)
   }
 
-  #addJoin ({ ref, name, label, summary }, topics) {
-    const status = h('span.status', 'joined')
-    const button = h('button', {
-      type: 'button',
-      'aria-label': `Leave ${name} ${label}`,
-      click: () => this.#send(JSON.stringify({ $leave: ref }))
-    }, 'Leave')
-    const row = h('li', { 'data-state': 'joined' },
-      h('strong', `${name} ${label}`),
-      h('code.quiet', { title: summary }, summary),
-      status,
-      button)
-    this.element.prepend(row)
-    this.#joins.set(String(ref), { name, label, topics, received: 0, row, status, button })
+  // ── the list
+
+  #findPending (ref) {
+    return this.#pending.find((request) => request.ref === ref)
+  }
+
+  #list (request, state) {
+    request.row ??= new CallRow(request, () => this.#send('leave', { $leave: request.ref }))
+    request.row.start(state)
+    this.element.prepend(request.row.element)
+  }
+
+  #addJoin (request, topics) {
+    request.topics = topics
+    this.#list(request, 'joined')
+    this.#joins.set(String(request.ref), request)
+    // Its `$leave` has crossed the reply, so the server ends it without a further frame.
+    if (request.isLeft) this.#endJoin(request.ref, 'left')
   }
 
   /** Returns the join that has ended, or undefined if there was none with this ref. */
   #endJoin (ref, state) {
     const join = this.#joins.get(String(ref))
-    if (join === undefined) return undefined
     this.#joins.delete(String(ref))
-    join.row.dataset.state = state
-    join.status.textContent = state
-    join.button.remove()
+    join?.row.end(state)
     return join
   }
 }
@@ -115,19 +180,37 @@ export function isRequest (message) {
   return message['x-role'] === 'request' || message['x-role'] === 'join'
 }
 
+/** True for the call of a procedure. */
+export function isCall (message) {
+  return message['x-procedure-kind'] !== undefined
+}
+
 /**
  * Adds a ref to the JSON of a request that has none. The ref is random, because handlers may use
- * it as an idempotency key. The text is edited in place, because `JSON.parse` rounds large numbers.
+ * it as an idempotency key.
  */
 export function withRef (text) {
   const value = parse(text)?.value
   if (!isObject(value) || (value.ref ?? '') !== '') return text
   const [random] = crypto.getRandomValues(new BigUint64Array(1))
-  const separator = Object.keys(value).length > 0 ? ',' : ''
   // If the text has an empty ref, this later property overrides it.
-  return text.replace(/\s*}\s*$/, `${separator}"ref":"${random.toString(36)}"}`)
+  return appendField(text, 'ref', random.toString(36))
 }
 
-function describeError ({ statusCode, code, message } = {}) {
-  return `${statusCode} ${code}: ${message}`
+/** Returns what tells a request from others with the same name. */
+function summarize (message, { ref, since, ...fields }) {
+  if (isCall(message)) return JSON.stringify(fields.input) ?? ''
+  // The name already shows the discriminator.
+  const shown = Object.values(fields).filter((field) => field !== message.name)
+  return JSON.stringify(shown).slice(1, -1)
+}
+
+/** Returns the state of a stream after its reply. */
+function stateAfter (error) {
+  if (error === undefined) return 'completed'
+  return error.statusCode === CANCELLED ? 'cancelled' : 'failed'
+}
+
+function describeError ({ statusCode, code, message }) {
+  return message === code ? `${statusCode} ${code}` : `${statusCode} ${code}: ${message}`
 }

@@ -118,6 +118,7 @@ export function constraintsOf (schema) {
     schema.multipleOf !== undefined && `multiple of ${schema.multipleOf}`,
     schema.uniqueItems === true && 'unique items',
     schema.format,
+    schema['x-date'] === true && 'marked in $dates',
     schema.pattern !== undefined && `matches ${schema.pattern}`,
     each !== '' && `each ${each}`,
     'default' in schema && `default ${JSON.stringify(schema.default)}`
