@@ -93,7 +93,7 @@ class Server {
  */
 async function startServer ({
   server, options, runtime = 'node', socketIo = false, joins = false, compresses = false,
-  nodes = [{}], relays = false
+  polls = false, nodes = [{}], relays = false
 }) {
   if (runtime === 'bun' && !existsSync(BUN)) throw new Error('Bun is not installed')
   // The rows of a table share one Redis, and must not spend time on each other's messages.
@@ -127,6 +127,7 @@ async function startServer ({
       socketIo,
       joins,
       compresses,
+      polls,
       path: socketIo ? '/socket.io/?EIO=4&transport=websocket' : '/ws'
     })
   } catch (error) {

@@ -63,6 +63,19 @@ const REQUESTS = {
   ].map(([workload, table]) => ({ workload, table, rows: REQUEST_PEERS, show: 'both' }))
 }
 
+const POLLING_PEERS = {
+  ours: 'ours, polling', socketIo: 'socket.io, polling', websocket: 'ours, WebSocket'
+}
+
+const POLLING = {
+  title: 'Long polling',
+  columns: { ours: 'fastify-websock', socketIo: 'socket.io', websocket: 'over a WebSocket' },
+  lines: [
+    ['one request in flight, µs', 'polling, 1'],
+    ['32 requests in flight, µs', 'polling, 32']
+  ].map(([workload, table]) => ({ workload, table, rows: POLLING_PEERS, show: 'both' }))
+}
+
 const CONNECTION_PEERS = { ...PEERS, ws: 'bare ws' }
 
 const CONNECTIONS = {
@@ -126,4 +139,4 @@ const RECOVERY = {
   ].map(([workload, table, show]) => ({ workload, table, rows: RECOVERY_PEERS, show }))
 }
 
-module.exports = [THROUGHPUT, REQUESTS, CONNECTIONS, NODES, HISTORY, RECOVERY]
+module.exports = [THROUGHPUT, REQUESTS, POLLING, CONNECTIONS, NODES, HISTORY, RECOVERY]

@@ -1,6 +1,7 @@
 'use strict'
 
 const { openClient } = require('./client')
+const { openPollingClient } = require('./polling-client')
 
 const CONCURRENT_OPENS = 256
 
@@ -13,9 +14,10 @@ async function openClients (target, count) {
   const clients = hasTriggerNode
     ? [await openClient({ ...target, port: target.triggerPort })]
     : []
+  const openOne = target.polls ? openPollingClient : openClient
   let started = 0
   const open = async () => {
-    while (started < count) clients.push(await openClient(target, started++))
+    while (started < count) clients.push(await openOne(target, started++))
   }
   try {
     await Promise.all(Array.from({ length: Math.min(CONCURRENT_OPENS, count) }, open))

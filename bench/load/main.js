@@ -7,7 +7,7 @@ const { measureEcho } = require('./echo')
 const { measureFanOut } = require('./fan-out')
 const { buildBurst, buildClose, buildJsonTrigger, buildTrigger } = require('./messages')
 const { measureQuiet } = require('./quiet')
-const { buildRequests } = require('./requests')
+const { buildPolledRequests, buildRequests } = require('./requests')
 const { measureSetUp } = require('./set-up')
 const { measureStall } = require('./stall')
 const { measureStream } = require('./stream')
@@ -32,6 +32,8 @@ serveParent({
     measureEcho(groups.get(group), buildBurst(payload, inFlight), times),
   requests: ({ group, protocol, inFlight, times }) =>
     measureEcho(groups.get(group), buildRequests(protocol, inFlight), times),
+  polledRequests: ({ group, protocol, inFlight, times }) =>
+    measureEcho(groups.get(group), buildPolledRequests(protocol, inFlight), times),
   fanOut: ({ group, socketIo, count, times }) =>
     measureFanOut(groups.get(group), buildTrigger(socketIo, count), times),
   across: ({ group, socketIo, count, times }) =>

@@ -1,6 +1,7 @@
 'use strict'
 
 const { maskedFrame, plainFrame } = require('./frames')
+const { PACKET_SEPARATOR } = require('./polling-client')
 
 const ORDER = { item: 'a pot of green tea', quantity: 3 }
 const RECEIPT = { item: ORDER.item, total: 12 }
@@ -27,7 +28,7 @@ const PROTOCOLS = {
 /** Returns one write with `count` requests, and the bytes of their responses. */
 function buildRequests (protocol, count) {
   const { request, response, batch = (requests) => requests } = PROTOCOLS[protocol]
-  const ids = Array.from({ length: count }, (_, index) => 1000 + index)
+  const ids = buildIds(count)
   const toFrames = (texts, frame) =>
     Buffer.concat(texts.map((text) => frame('text', Buffer.from(text))))
   return {
@@ -37,4 +38,20 @@ function buildRequests (protocol, count) {
   }
 }
 
-module.exports = { buildRequests }
+/** Like `buildRequests`, for long polling. socket.io's bodies have packets instead of frames. */
+function buildPolledRequests (protocol, count) {
+  if (protocol !== 'socket.io') return buildRequests(protocol, count)
+  const { request, response } = PROTOCOLS[protocol]
+  const ids = buildIds(count)
+  return {
+    count,
+    request: Buffer.from(ids.map(request).join(PACKET_SEPARATOR)),
+    response: Buffer.from(ids.map((id) => response(id) + PACKET_SEPARATOR).join(''))
+  }
+}
+
+function buildIds (count) {
+  return Array.from({ length: count }, (_, index) => 1000 + index)
+}
+
+module.exports = { buildPolledRequests, buildRequests }

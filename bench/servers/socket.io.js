@@ -6,14 +6,15 @@ const { Server } = require('socket.io')
 const { sayMessage } = require('../load/messages')
 const { publishNumbered, subscribeEach } = require('./topics')
 
-/** socket.io with its WebSocket transport. Only the `requests` task validates messages. */
+/** socket.io with one transport. Only the `requests` task validates messages. */
 async function start (
-  { task, redisPort, redisPath, redisPrefix, postgresUrl, schema, role }, commands
+  { task, redisPort, redisPath, redisPrefix, postgresUrl, schema, role, transport },
+  commands
 ) {
   const server = createServer()
   // The load generator compares every byte, so no ping may arrive during a run.
   const io = new Server(server, {
-    transports: ['websocket'],
+    transports: [transport ?? 'websocket'],
     pingInterval: 600_000,
     serveClient: false,
     ...(task === 'drops' && { connectionStateRecovery: {} })

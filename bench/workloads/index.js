@@ -5,6 +5,7 @@ module.exports = [
   require('./few'),
   require('./pipelined'),
   require('./requests'),
+  require('./polling'),
   ...require('./binary'),
   require('./set-up'),
   require('./idle-memory'),

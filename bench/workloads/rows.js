@@ -54,6 +54,21 @@ const REQUEST_ROWS = [
 // These receivers send nothing, so after 30 s a heartbeat ping would arrive among the messages.
 const NO_PINGS = { plugin: { heartbeatIntervalMs: 600_000 } }
 
+const SOCKET_IO_POLLING = {
+  ...SOCKET_IO, name: 'socket.io, polling', polls: true, options: { transport: 'polling' }
+}
+const POLLING_ROWS = rowsFor('requests', [
+  SOCKET_IO_POLLING,
+  { ...SOCKET_IO_POLLING, name: 'socket.io, polling, again (A/A)', noise: true },
+  {
+    ...OURS,
+    name: 'ours, polling',
+    polls: true,
+    options: { plugin: { ...NO_PINGS.plugin, longPolling: true } }
+  },
+  { ...OURS, name: 'ours, WebSocket', options: NO_PINGS }
+])
+
 const FAN_OUT_ROWS = [
   ...rowsFor('fanOut', [
     BARE_WS,
@@ -199,6 +214,7 @@ module.exports = {
   KEPT_MEMORY_ROWS,
   KEPT_ROWS,
   LOG_ROWS,
+  POLLING_ROWS,
   PROCESSES_ROWS,
   QUIET_ROWS,
   REQUEST_ROWS,
