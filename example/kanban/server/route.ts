@@ -23,6 +23,7 @@ export const route = withTypeProvider<ZodTypeProvider>().defineWebsocketRoute({
     }
   },
   websocketOptions: {
+    longPolling: true,
     maxMessageBytes: MAX_MESSAGE_BYTES,
     rateLimit: { messages: 100, over: 'wait' },
     // A connection that dies silently keeps its edit lock until these two have passed.

@@ -1,11 +1,14 @@
 import {
   connect, createApi, type Client, type InputOf, type MessageOf, type OutputOf
 } from 'fastify-websock/client'
+import { withPolling } from 'fastify-websock/client/polling'
 import type { Contract } from '../server/route.ts'
 
 /** Creates the client of one login. No other module knows how the server is reached. */
 export function openConnection (token: string) {
   const client: Client<Contract> = connect(`${location.origin.replace(/^http/, 'ws')}/ws/kanban`, {
+    // Falls back to HTTP where a proxy blocks WebSockets.
+    WebSocket: withPolling(),
     // People act on what a board shows, so it should notice a dead network within seconds.
     ping: { intervalMs: 3000, timeoutMs: 3000 },
     maxWaitMs: 5000,
