@@ -12,6 +12,7 @@ import {
 
 /** A node whose messages to single nodes are passed to `fault` instead of the broker. */
 interface Node extends TestServer {
+  readonly engine: Engine
   fault: ((payload: Uint8Array) => Promise<void>) | undefined
 }
 
@@ -26,7 +27,8 @@ async function startNode (t: Test, network: MemoryNetwork): Promise<Node> {
       (topic.startsWith('n:') ? faults.fault?.(payload) : undefined) ??
       inner.publish(topic, payload)
   }
-  return Object.assign(faults, await startPolling(t, handler, {}, { websock: { engine } }))
+  const server = await startPolling(t, handler, {}, { websock: { engine } })
+  return Object.assign(faults, { engine }, server)
 }
 
 async function startPair (t: Test): Promise<{
@@ -91,6 +93,13 @@ void t.test('a connection survives an outage of the broker', async (t) => {
   network.goUp()
   await until(async () => (await relayed.send(0, text('one'))).status === 200)
   t.strictSame(textsOf(await relayed.poll(0)), ['one'])
+})
+
+void t.test('an answer that has become too large for the broker is a 503', async (t) => {
+  const { owner, relayed } = await startPair(t)
+  owner.app.websock.broadcast('all', 'x'.repeat(100 * KIB))
+  Object.assign(owner.engine, { maxPayloadBytes: 64 * KIB })
+  t.equal((await relayed.poll(0)).status, 503)
 })
 
 void t.test('a held poll ends when the owner shuts down', async (t) => {

@@ -4,7 +4,9 @@ import { websockMetrics } from '../../src/metrics/index.ts'
 import { closeFrame, text } from '../helpers/frames.ts'
 import { echo, startRoute, startServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
-import { falseToken, post, RawConnection, startPolling, TYPE } from './helpers.ts'
+import {
+  falseToken, headOf, openSocket, post, RawConnection, startPolling, TYPE
+} from './helpers.ts'
 
 const websock = { drain: { timeoutMs: 50 } }
 const polling = { websocketOptions: { longPolling: true }, websocketHandler: echo }
@@ -52,6 +54,16 @@ void t.test('an allowed origin can read the responses, and no cache stores them'
       'cache-control': 'no-store, no-transform'
     }, command)
   }
+})
+
+void t.test('does not echo an origin with control characters', async (t) => {
+  const fastify = { http: { insecureHTTPParser: true } } as object
+  const { port } = await startPolling(t, echo, {}, { fastify })
+  const { socket, received } = openSocket(t, port)
+  socket.write(`${headOf(5).replace('host:', 'origin: a\x01b\r\nhost:')}probe`)
+  await until(() => received() !== '')
+  t.match(received(), /^HTTP\/1.1 200 /)
+  t.notMatch(received(), /allow-origin/)
 })
 
 void t.test('open cannot add a header through its subprotocols', async (t) => {

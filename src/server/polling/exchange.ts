@@ -11,6 +11,8 @@ export interface ExchangeContext {
 }
 
 const NOT_CACHEABLE = 'no-store, no-transform'
+/** With `insecureHTTPParser`, a request can have header values that Node refuses to send. */
+const PRINTABLE = /^[!-~]+$/
 
 /** One HTTP request and its response. */
 export class Exchange {
@@ -37,12 +39,12 @@ export class Exchange {
    * the origin check, and the other commands need its token.
    */
   respond (status: number, bytes?: Buffer, cookies: string[] = []): void {
-    const { origin } = this.request.headers
+    const { origin = '' } = this.request.headers
     this.#send(status, bytes, {
       'content-type': POLLING_TYPE,
       'x-content-type-options': 'nosniff',
       'set-cookie': cookies,
-      ...origin !== undefined && {
+      ...PRINTABLE.test(origin) && {
         'access-control-allow-origin': origin,
         'access-control-allow-credentials': 'true'
       }
