@@ -103,6 +103,15 @@ void t.test('open does not reach a plain route that differs only in a constraint
   t.equal((await post(http('/'), 'open ', { 'x-tenant': 'live' })).status, 200)
 })
 
+void t.test('the route is found after rewriteUrl', async (t) => {
+  const { http } = await startServer(t, (app) => app.get('/new', polling), {
+    fastify: { rewriteUrl: ({ url = '' }) => url === '/old' ? '/new' : '/elsewhere' }
+  })
+  for (const [path, status] of [['/new', 404], ['/old', 200], ['/old', 200]] as const) {
+    t.equal((await post(http(path), 'probe')).status, status, path)
+  }
+})
+
 void t.test('other requests reach the app, including a POST on the same path', async (t) => {
   const { http } = await startServer(t, (app) => {
     app.get('/', { ...polling, handler: async () => 'a page' })

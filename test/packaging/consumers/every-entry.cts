@@ -1,4 +1,5 @@
 import type { Engine } from 'fastify-websock'
+import { withPolling } from 'fastify-websock/client/polling'
 import { websockMetrics } from 'fastify-websock/metrics'
 import { localEngine } from 'fastify-websock/local'
 import { natsEngine } from 'fastify-websock/nats'
@@ -21,6 +22,8 @@ export const postgres: Engine = postgresEngine(1)
 export const redis: Engine = redisEngine(1)
 // @ts-expect-error -- not an app
 export const client = connect(1, '/')
+// @ts-expect-error -- not a class
+export const fallback = withPolling(1)
 // @ts-expect-error -- not a route
 export const driven = drive(1)
 // @ts-expect-error -- not a client
