@@ -78,7 +78,7 @@ void t.test('stays on WebSockets through a drain, an outage and a restart', asyn
     const socket = new Socket(`ws://127.0.0.1:${port}/`) as WebSocket
     t.equal(Socket.transport, 'websocket')
     await until(() => socket.readyState === socket.OPEN || socket.readyState === socket.CLOSED)
-    await Promise.allSettled(fetches().map((call) => 'returned' in call && call.returned))
+    await Promise.allSettled(fetches().map(async (call) => 'returned' in call && call.returned))
     await turns()
     return socket
   }

@@ -57,18 +57,16 @@ export class Proxy {
     if (this.#delayed.length > 2) this.#delayed.shift()?.()
     const fault = this.chooseFault(command)
     const forward = (): Promise<Answer> => this.#forward(incoming.url, incoming.headers, body)
-    if (fault === 'lose the request') return void response.destroy()
     if (fault === 'repeat later') this.#delayed.push(forward)
-    const answered = forward()
-    if (fault === 'time out') return void response.writeHead(504).end('Gateway Timeout')
-    if (fault === 'show a page') {
-      return void response.writeHead(200, { 'content-type': 'text/html' }).end('<p>Please sign in')
+    if (fault === 'lose the request') {
+      response.destroy()
+    } else if (fault === 'time out' || fault === 'show a page') {
+      void forward()
+      const status = fault === 'time out' ? 504 : 200
+      response.writeHead(status, { 'content-type': 'text/html' }).end('<p>A page of the proxy')
+    } else {
+      respond(response, await forward(), fault)
     }
-    const answer = await answered
-    if (fault === 'lose the response') return void response.destroy()
-    response.writeHead(answer.status, answer.headers)
-    if (fault !== 'cut the response') response.end(answer.body)
-    else response.write(answer.body.subarray(0, answer.body.length >> 1), () => response.destroy())
   }
 
   #forward (path: string | undefined, headers: IncomingHttpHeaders, body: Buffer): Promise<Answer> {
@@ -87,7 +85,10 @@ export class Proxy {
     this.seen.push('upgrade')
     near.on('error', () => near.destroy())
     if (this.upgrades === 'never answer') return
-    if (this.upgrades === 'reject') return void near.end('HTTP/1.1 403 Forbidden\r\n\r\n')
+    if (this.upgrades === 'reject') {
+      near.end('HTTP/1.1 403 Forbidden\r\n\r\n')
+      return
+    }
     const far = connect(this.#nextPort(), '127.0.0.1')
     const lines = Object.entries(headers).map((header) => header.join(': '))
     far.write([`GET ${url} HTTP/1.1`, ...lines, '', ''].join('\r\n'))
@@ -98,4 +99,16 @@ export class Proxy {
   }
 
   #nextPort (): number { return this.#ports[this.#turn++ % this.#ports.length] as number }
+}
+
+function respond (response: ServerResponse, answer: Answer, fault: Fault | undefined): void {
+  const { status, headers, body } = answer
+  if (fault === 'lose the response') {
+    response.destroy()
+  } else if (fault === 'cut the response') {
+    const half = body.subarray(0, body.length >> 1)
+    response.writeHead(status, headers).write(half, () => response.destroy())
+  } else {
+    response.writeHead(status, headers).end(body)
+  }
 }
