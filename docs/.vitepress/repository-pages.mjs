@@ -16,7 +16,9 @@ export function copyRepositoryPages () {
     const text = read(page)
       .replace(/\]\((\.\.\/)*docs\//g, '](/')
       .replace(/^The code is in \[(.+\.ts)\]\(.+\)\.$/gm, (_line, name) => showRecipe(name))
-    writeFileSync(new URL(page, COPIES), text)
+    // The changelog describes earlier versions, which would mislead a search.
+    const frontmatter = page === 'CHANGELOG.md' ? '---\nsearch: false\n---\n\n' : ''
+    writeFileSync(new URL(page, COPIES), frontmatter + text)
   }
 }
 

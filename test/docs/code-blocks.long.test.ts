@@ -28,6 +28,8 @@ const ELSEWHERE = new Map([
   ['example/recipes/opentelemetry.md 1', 'telemetry/opentelemetry.test.ts runs it'],
   ['example/recipes/opentelemetry.md 2', 'telemetry/opentelemetry.test.ts runs it']
 ])
+/** The pages whose named blocks are in the folder of another page, because they are one app. */
+const CONTINUES = new Map([['example/recipes/react-app.md', 'docs/guides/react.md']])
 /** The languages of blocks without code of this library. */
 const OTHER_LANGUAGES = ['', 'html', 'json', 'nginx', 'promql', 'sh', 'sql', 'text', 'yaml']
 /** The compiler gets the blocks as files of this folder. No file is written. */
@@ -152,7 +154,7 @@ function pathOf ({ page, language, line, word }: Block): string {
   const named = /^\[(.+)\]$/.exec(word)?.[1]
   return named === undefined
     ? join(folder, `${name.replaceAll('/', '-')}-${line}.${language}`)
-    : join(folder, name, named)
+    : join(folder, (CONTINUES.get(page) ?? page).replace(/\.md$/, ''), named)
 }
 
 function sourceOf ({ word, text }: Block): string {

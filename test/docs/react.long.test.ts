@@ -1,4 +1,4 @@
-// Runs the server and the pages of the React guide. The pages run in Chromium.
+// Runs the server and the pages of the React guide and its recipe. The pages run in Chromium.
 import { writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { build, type BuildOptions, type Plugin } from 'esbuild'
@@ -14,9 +14,8 @@ import { aliasOf, VERSIONS } from '../react/helpers.ts'
 import { namedBlocksOf, readPage } from './pages.ts'
 
 const skip = skipWithout('chromium')
-const blocks = new Map(namedBlocksOf(readPage('docs/guides/react.md')).map(({ name, text }) => {
-  return [name, text]
-}))
+const pages = readPage('docs/guides/react.md') + readPage('example/recipes/react-app.md')
+const blocks = new Map(namedBlocksOf(pages).map(({ name, text }) => [name, text]))
 
 // The folder is inside the repository, so its files can import the package and its dependencies.
 const folder = t.testdir({

@@ -14,7 +14,8 @@ import { readPage } from './pages.ts'
 
 /** Runs the first block of a guide that contains `marker`, and returns the value of `names`. */
 function runBlock (guide: string, marker: string, names: string, scope: object): any {
-  const blocks = readPage(`docs/guides/${guide}.md`).match(/(?<=^```ts procedures\n)[^]*?(?=^```)/gm)
+  const page = readPage(`docs/guides/${guide}.md`)
+  const blocks = page.match(/(?<=^```ts procedures\n)[^]*?(?=^```)/gm)
   const block = blocks?.find((text) => text.includes(marker)) ?? ''
   const { code } = transformSync(block.replace(/^import .*/gm, ''), { loader: 'ts' })
   const values = { createError, procedure: createProcedure(), topic, z, ...scope }
