@@ -90,7 +90,7 @@ export function listProcedureOperations (
       callError
     ]
     const reply = { channel, messages: replies }
-    operations.push({ name: `call.${path}`, action: 'receive', messages, reply })
+    operations.push({ name: `request.${path}`, action: 'receive', messages, reply })
     if (message !== undefined) {
       const sent = [addMessage(`message.${path}`, message)]
       operations.push({ name: `messages.${path}`, action: 'send', messages: sent })

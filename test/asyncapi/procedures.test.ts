@@ -46,14 +46,15 @@ async function describeProcedures (
 
 void t.test("lists each procedure's operations, and AsyncAPI's parser accepts them", async (t) => {
   const { app, document } = await describe(t, addBoardRoute)
-  t.strictSame(Object.entries(document.operations).map(([key, { action }]) => `${action} ${key}`), [
-    'receive board.call.cards.get',
-    'receive board.call.cards.plan',
-    'receive board.call.cards.watch',
+  const operations = Object.entries(document.operations)
+  t.strictSame(operations.map(([key, { action }]) => `${action} ${key}`), [
+    'receive board.request.cards.get',
+    'receive board.request.cards.plan',
+    'receive board.request.cards.watch',
     'send board.messages.cards.watch',
-    'receive board.call.count',
+    'receive board.request.count',
     'send board.messages.count',
-    'receive board.call.wait',
+    'receive board.request.wait',
     'receive board.leave',
     'receive board.ack',
     'send board.topics',
@@ -73,7 +74,7 @@ void t.test('each frame of a real connection matches exactly its own message', a
     client.send(frame)
   }
   const call = (path: string, fields: object): void =>
-    send(`call.${path}`, { $call: path, ...fields }, `receive.${path}`)
+    send(`request.${path}`, { $call: path, ...fields }, `receive.${path}`)
   const expect = async (operation: string, key: string): Promise<any> => {
     const frame = await client.nextJson()
     t.strictSame(keysMatching(document, [operation], frame), [key], JSON.stringify(frame))
@@ -81,24 +82,24 @@ void t.test('each frame of a real connection matches exactly its own message', a
   }
 
   call('cards.get', { ref: 1, input: { title: 'tea' } })
-  t.ok((await expect('call.cards.get', 'result.cards.get')).$dates)
+  t.ok((await expect('request.cards.get', 'result.cards.get')).$dates)
   client.send({ $call: 'cards.get', ref: 2, input: {} })
-  t.ok((await expect('call.cards.get', 'call.error')).error.issues)
+  t.ok((await expect('request.cards.get', 'call.error')).error.issues)
   call('cards.plan', { ref: 3, input: { due: '2040-01-01T00:00Z' }, $dates: { input: { due: 1 } } })
-  await expect('call.cards.plan', 'error.cards.plan.TOO_LATE')
+  await expect('request.cards.plan', 'error.cards.plan.TOO_LATE')
 
   call('count', { ref: 4, kind: 'stream', window: 1, input: { to: 1 } })
   await expect('messages.count', 'message.count')
   send('ack', { $ack: 4, count: 1 }, 'ack')
-  await expect('call.count', 'result.count')
+  await expect('request.count', 'result.count')
 
   call('wait', { ref: 5 })
   send('leave', { $leave: 5 }, 'leave')
-  await expect('call.wait', 'call.error')
+  await expect('request.wait', 'call.error')
 
   for (const end of ['endJoins', 'revoke'] as const) {
     call('cards.watch', { ref: end, kind: 'join' })
-    await expect('call.cards.watch', 'result.cards.watch')
+    await expect('request.cards.watch', 'result.cards.watch')
     await expect('messages.cards.watch', 'message.cards.watch')
     app.websock.broadcast('cards', { title: 'news', due: DUE })
     await expect('messages.cards.watch', 'message.cards.watch')
@@ -149,7 +150,7 @@ void t.test('describes TypeBox procedures beside replies and joins, without $dat
     t.notOk('$dates' in payloadOf(document, key).properties, key)
   }
   t.strictSame(Object.keys(document.operations).map((key) => key.replace('board.', '')), [
-    'call.save', 'leave', 'ended', 'receive', 'send',
+    'request.save', 'leave', 'ended', 'receive', 'send',
     'request.buy', 'request.report', 'request.quit', 'request.watch'
   ])
   t.strictSame(await diagnose(document), [])
@@ -176,7 +177,7 @@ void t.test('a transform that returns no procedures keeps them', async (t) => {
   const document = await describeProcedures(t, { find: procedure.query({ handler }) }, 'typebox', {
     transform: ({ schema, url }) => ({ schema, url })
   })
-  t.strictSame(Object.keys(document.operations), ['board.call.find', 'board.leave'])
+  t.strictSame(Object.keys(document.operations), ['board.request.find', 'board.leave'])
 })
 
 void t.test('startup names the procedure whose schema cannot be converted', async (t) => {
