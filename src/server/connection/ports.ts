@@ -65,6 +65,8 @@ export interface Topics extends RefTarget {
   isReady (topic: string): boolean
   /** For how long the broker has been unavailable. 0 while it is connected, and during startup. */
   readonly outageMs: number
+  /** See `Backlog`. */
+  readonly backlogMovedAt: number
   /** Returns the topic to subscribe to for the `endJoins` of a kept topic. It carries only that. */
   endTopicOf (topic: KeptTopic): string
   /**
