@@ -81,8 +81,12 @@ export class HeldMessages {
     for (const each of [...this.#finishing]) if (this.#finishing.delete(each)) each.finish()
   }
 
+  /**
+   * A join that is ending has lost its topics, and runs application code before `release`. It
+   * blocks everything meanwhile, so that what this code sends cannot overtake the held messages.
+   */
   #blockersOf (to: Recipient): Scope[] {
-    return [...this.#joining].filter((join) => this.#isFor(join, to))
+    return [...this.#joining].filter((join) => join.hasEnded || this.#isFor(join, to))
   }
 
   #isFor (join: Scope, to: Recipient): boolean {

@@ -15,5 +15,6 @@ export type CallsOwner = ExchangeOwner & ScopesOwner & Pick<AsyncContext, 'enter
   readonly scopes: Scopes
   readonly tasks: Tasks
   readonly hasRunningTasks: boolean
+  readonly hasOverflowed: boolean
   refundMessage (bytes: number): void
 }

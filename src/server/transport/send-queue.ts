@@ -84,6 +84,9 @@ export class SendQueue implements BatchWriter, TickTask {
   /** True while frames are accepted: neither side has closed, and the socket is writable. */
   get open (): boolean { return this.#open }
 
+  /** True if a broadcast was lost, so that the connection closes at the end of this tick. */
+  get hasOverflowed (): boolean { return this.#hasOverflowed }
+
   /** The bytes that were accepted but not yet passed to the operating system. */
   get bufferedBytes (): number {
     return this.socket.writableLength + this.#owner.io.batcher.lengthOf(this) +
