@@ -12,6 +12,8 @@ const DEFAULT_WINDOW = 128
  * longer than `stallTimeoutMs` to consume half of the window.
  */
 const PROGRESS_INTERVAL_MS = 1000
+/** On a slow link, the server may be waiting although the rest of the window has not arrived. */
+const MAX_SILENCE_MS = 10_000
 
 /**
  * Calls a stream when the loop starts. Leaving the loop cancels it. If the connection is lost, the
@@ -130,6 +132,7 @@ class StreamReader implements JoinHooks {
     const unacknowledged = this.#consumed - this.#acknowledged
     if (unacknowledged >= this.#window / 2) return true
     const isServerWaiting = unacknowledged + this.#buffer.length >= this.#window
-    return isServerWaiting && performance.now() - this.#acknowledgedAt >= PROGRESS_INTERVAL_MS
+    const intervalMs = isServerWaiting ? PROGRESS_INTERVAL_MS : MAX_SILENCE_MS
+    return performance.now() - this.#acknowledgedAt >= intervalMs
   }
 }
