@@ -81,13 +81,6 @@ export const METRICS: readonly Metric[] = [
   joinMetric('joins', 'Active joins', ({ active }) => active),
   joinMetric('joins_ended_total', 'Ended joins, by reason: left, revoked, closed',
     ({ ended }) => ended, 'reason'),
-  procedureMetric('procedure_calls_total', 'Started calls of procedures', ({ calls }) => calls),
-  procedureMetric('procedure_calls_active', 'Calls without a reply so far, such as open streams',
-    ({ active }) => active),
-  procedureMetric('procedure_seconds_total', 'Time from the start of calls to their replies',
-    ({ ms }) => ms / 1000),
-  procedureMetric('procedure_failures_total', 'Server errors in procedures and their cleanups',
-    ({ failures }) => failures),
   metric('topics', 'Topics with subscribers', [], ({ topics }) => [[topics]]),
   metric('subscriptions', 'Subscriptions to topics', [],
     ({ subscriptions }) => [[subscriptions]]),
@@ -137,6 +130,17 @@ export const POLLING_METRICS: readonly Metric[] = [
     ['status'], ({ polling }) => samplesOf(polling?.responses ?? {})),
   metric('polling_relayed_total', 'Long polling requests that were forwarded to another node', [],
     ({ polling }) => [[polling?.relayed ?? 0]])
+]
+
+/** Registered only if a route has procedures, because another app may be using these names. */
+export const PROCEDURE_METRICS: readonly Metric[] = [
+  procedureMetric('procedure_calls_total', 'Started calls of procedures', ({ calls }) => calls),
+  procedureMetric('procedure_calls_active', 'Calls without a reply so far, such as open streams',
+    ({ active }) => active),
+  procedureMetric('procedure_seconds_total', 'Time from the start of calls to their replies',
+    ({ ms }) => ms / 1000),
+  procedureMetric('procedure_failures_total', 'Server errors in procedures and their cleanups',
+    ({ failures }) => failures)
 ]
 
 function metric (

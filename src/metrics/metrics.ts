@@ -8,7 +8,7 @@ import {
 } from '../server/errors.ts'
 import { ownOptions, resolveOptions, type OptionTable } from '../server/options/check.ts'
 import type { WebsockStats } from '../server/telemetry/stats.ts'
-import { METRICS, POLLING_METRICS, type Metric } from './descriptions.ts'
+import { METRICS, POLLING_METRICS, PROCEDURE_METRICS, type Metric } from './descriptions.ts'
 
 /** The options of `websockMetrics`. */
 export interface WebsockMetricsOptions {
@@ -61,7 +61,10 @@ async function register (app: FastifyInstance, options: WebsockMetricsOptions): 
   add(METRICS)
   // The routes are known only now.
   app.addHook('onReady', async () => {
-    if (app.websock.stats().polling !== undefined) add(POLLING_METRICS)
+    const { polling, routes } = app.websock.stats()
+    const hasProcedures = Object.values(routes).some(({ procedures }) => procedures !== undefined)
+    if (polling !== undefined) add(POLLING_METRICS)
+    if (hasProcedures) add(PROCEDURE_METRICS)
   })
   app.addHook('onClose', async () => {
     // After a hot reload the registry may have the metrics of a newer app.

@@ -2,7 +2,7 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { parse } from 'yaml'
-import { METRICS } from '../../src/metrics/descriptions.ts'
+import { METRICS, PROCEDURE_METRICS } from '../../src/metrics/descriptions.ts'
 import * as errors from '../../src/server/errors.ts'
 import type { Rule } from '../../src/server/options/check.ts'
 import {
@@ -146,7 +146,9 @@ void t.test('the reference lists exactly the metrics and their labels', (t) => {
     String(one.name) < String(other.name) ? -1 : 1
   t.strictSame(
     rows.sort(byName),
-    METRICS.map(({ name, type, labels }) => ({ name, type, labels: [...labels] })).sort(byName)
+    [...METRICS, ...PROCEDURE_METRICS]
+      .map(({ name, type, labels }) => ({ name, type, labels: [...labels] }))
+      .sort(byName)
   )
   t.end()
 })

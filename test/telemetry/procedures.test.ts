@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { channel, subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
-import { Registry } from 'prom-client'
+import { Counter, Registry } from 'prom-client'
 import t, { type Test } from 'tap'
 import {
   createProcedure, type CallbackFailedMessage, type RequestStartMessage
@@ -163,4 +163,16 @@ void t.test('a store bound to procedure:run is active in a call that had to wait
   t.strictSame([await client.nextJson(), await client.nextJson()], [
     { $reply: 1, result: 'first' }, { $reply: 2, result: 'second' }
   ])
+})
+
+void t.test('an app without procedures can use the names of their metrics', async (t) => {
+  const registry = new Registry()
+  const name = 'websocket_procedure_calls_total'
+  const own = new Counter({ name, help: 'Its own', registers: [registry] })
+  await startServer(t, async (app) => {
+    await app.register(websockMetrics, { registry })
+    app.get('/store', storeRoute)
+  })
+  t.equal(registry.getSingleMetric(name), own)
+  t.notMatch(await registry.metrics(), /websocket_procedure_failures_total/)
 })
