@@ -6,6 +6,8 @@ const { commandExists } = require('./command-exists')
 
 const READY_TIMEOUT_MS = 20_000
 const ANSWER_TIMEOUT_MS = 120_000
+const PIN_ATTEMPTS = 5
+const THROTTLE_PERIOD_MS = 100
 
 const running = new Set()
 
@@ -16,6 +18,7 @@ class Child {
   #pending = new Map()
   #nextId = 1
   #ended
+  #throttleTimer
 
   constructor (command, parameters) {
     this.#process = spawn(command, parameters, {
@@ -43,15 +46,24 @@ class Child {
 
   /** Pins all current and future threads to one core. Does nothing without `taskset`. */
   async pin (core) {
-    if (commandExists('taskset')) {
-      await promisify(execFile)('taskset', [
-        '-a',
-        '-c',
-        '-p',
-        String(core),
-        String(this.#process.pid)
-      ])
+    if (!commandExists('taskset')) return
+    const parameters = ['-a', '-c', '-p', String(core), String(this.#process.pid)]
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await promisify(execFile)('taskset', parameters)
+      } catch (error) {
+        // `taskset` fails if a thread exits after it has listed the threads.
+        if (attempt === PIN_ATTEMPTS) throw error
+      }
     }
+  }
+
+  /** Suspends the process for a part of every period, as the CPU limit of a container does. */
+  throttle (share) {
+    this.#throttleTimer = setInterval(() => {
+      this.#process.kill('SIGCONT')
+      setTimeout(() => this.#process.kill('SIGSTOP'), THROTTLE_PERIOD_MS * share)
+    }, THROTTLE_PERIOD_MS)
   }
 
   /** Runs a command in the child. Rejects if it throws or times out, or if the child exits. */
@@ -94,6 +106,7 @@ class Child {
 
   #end (resolve, reason) {
     running.delete(this)
+    clearInterval(this.#throttleTimer)
     for (const id of [...this.#pending.keys()]) this.#receive({ id, error: reason })
     resolve()
   }

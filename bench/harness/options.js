@@ -24,6 +24,7 @@ const FULL = {
   timerSliceMs: 3000,
   freshRounds: 3,
   openConnections: 10_000,
+  idleConnections: [8000, 16_000],
   receivers: [1000, 10_000],
   drops: { clients: 3000, connectedMs: 15_000, offlineMs: 2000, warmUpMs: 20_000, sliceMs: 45_000 }
 }
@@ -55,6 +56,7 @@ const QUICK = {
   timerSliceMs: 1000,
   freshRounds: 1,
   openConnections: 2000,
+  idleConnections: [1000, 2000],
   receivers: [1000],
   drops: { clients: 200, connectedMs: 1500, offlineMs: 1000, warmUpMs: 1000, sliceMs: 3000 }
 }

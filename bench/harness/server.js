@@ -63,6 +63,16 @@ class Server {
     return this.#children[0].ask('keep')
   }
 
+  /** Stores messages in `count` rooms, and resolves with a position in each. Only for joins. */
+  fillRooms (count) {
+    return this.#children[0].ask('fillRooms', count)
+  }
+
+  /** Limits each process to a share of one core, until it stops. */
+  throttle (share) {
+    for (const child of this.#children) child.throttle(share)
+  }
+
   /** Publishes from the first node, and resolves with the messages per second at the last. */
   async measurePublish (count) {
     const arrived = this.#children.at(-1).ask('receive', count)
@@ -92,7 +102,7 @@ class Server {
  * and the clients connect to the last.
  */
 async function startServer ({
-  server, options, runtime = 'node', socketIo = false, joins = false, compresses = false,
+  server, options, runtime = 'node', socketIo = false, joins, compresses = false,
   polls = false, nodes = [{}], relays = false
 }) {
   if (runtime === 'bun' && !existsSync(BUN)) throw new Error('Bun is not installed')
@@ -102,7 +112,7 @@ async function startServer ({
     const parameters = [
       join(BENCH, 'servers/main.js'),
       server,
-      JSON.stringify({ ...options, ...node, redisPrefix })
+      JSON.stringify({ redisPrefix, ...options, ...node })
     ]
     return runtime === 'bun'
       ? new Child(BUN, parameters)

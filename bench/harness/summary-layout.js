@@ -43,8 +43,10 @@ const THROUGHPUT = {
 }
 
 const REQUEST_PEERS = {
-  ours: 'ours, zod',
-  typeBox: 'ours, TypeBox',
+  replies: 'ours, replies, zod',
+  mutation: 'ours, mutation, zod',
+  query: 'ours, query, zod',
+  typeBox: 'ours, mutation, TypeBox',
   socketIo: 'socket.io, acknowledgements, zod',
   trpc: 'tRPC, zod'
 }
@@ -52,8 +54,10 @@ const REQUEST_PEERS = {
 const REQUESTS = {
   title: 'Requests and replies',
   columns: {
-    ours: 'fastify-websock, zod',
-    typeBox: 'fastify-websock, TypeBox',
+    replies: '`replies`, zod',
+    mutation: 'mutation, zod',
+    query: 'query, zod',
+    typeBox: 'mutation, TypeBox',
     socketIo: 'socket.io, zod',
     trpc: 'tRPC, zod'
   },
@@ -76,6 +80,42 @@ const POLLING = {
   ].map(([workload, table]) => ({ workload, table, rows: POLLING_PEERS, show: 'both' }))
 }
 
+const STREAM_PEERS = {
+  ours: 'ours, stream, zod',
+  typeBox: 'ours, stream, TypeBox',
+  trpc: 'tRPC, zod'
+}
+
+const STREAMS = {
+  title: 'Streams',
+  columns: { ours: 'fastify-websock, zod', typeBox: 'fastify-websock, TypeBox', trpc: 'tRPC, zod' },
+  lines: [
+    ['a generator that never waits, µs per message', 'streams'],
+    ['one message per event loop turn, µs per message', 'streams, paced']
+  ].map(([workload, table]) => ({ workload, table, rows: STREAM_PEERS, show: 'both' }))
+}
+
+const JOIN_APIS = { procedure: 'ours, procedure', joins: 'ours, joins' }
+const KEPT_JOIN_APIS = {
+  procedure: 'ours, procedure, with history',
+  joins: 'ours, joins, with history'
+}
+
+const JOINS = {
+  title: 'Joins',
+  columns: { procedure: 'Procedure', joins: '`joins`' },
+  lines: [
+    ['CPU time of a fan-out to 1,000, against `ws.subscribe`', 'joins, plain', 'ratio'],
+    ['the same with history, against `ws.follow`', 'joins', 'ratio'],
+    ['heap per join, bytes', 'join-memory', 'value'],
+    ['heap per join with history, bytes', 'join-memory', 'value', KEPT_JOIN_APIS],
+    ['deployment: time until all have rejoined, ms', 'rejoin', 'value'],
+    ['deployment: failed joins', 'rejoin', 'joins'],
+    ['the same with a quarter of a core: time, ms', 'rejoin, throttled', 'value'],
+    ['the same with a quarter of a core: failed joins', 'rejoin, throttled', 'joins']
+  ].map(([workload, table, show, rows = JOIN_APIS]) => ({ workload, table, rows, show }))
+}
+
 const CONNECTION_PEERS = { ...PEERS, ws: 'bare ws' }
 
 const CONNECTIONS = {
@@ -83,7 +123,7 @@ const CONNECTIONS = {
   columns: { ours: 'fastify-websock', byHand: '@fastify/websocket', ws: 'bare ws' },
   lines: [
     ['upgrade, echo and close, per second', 'set-up'],
-    ['RSS per idle connection, kB', 'idle-memory'],
+    ['RSS per further idle connection, kB', 'idle-memory'],
     ['heap per subscription, bytes', 'subscriptions'],
     ['CPU time per message sent by a timer, µs', 'timers'],
     ['p99 latency while another client floods, µs', 'quiet-beside-flood'],
@@ -114,9 +154,7 @@ const HISTORY = {
     ['CPU time per message, 1,000 subscribers, µs', 'kept, 1000', KEPT],
     ['CPU time per message, 1,000 subscribers, Redis, µs', 'kept, 1000, over Redis', KEPT],
     ['replay of 100 messages to 1,000 clients, ms', 'kept, replay', ARRAY],
-    ['heap per kept message of 80 bytes, bytes', 'kept, memory', ARRAY],
-    ['messages per second to 1,000 joined clients', 'joins',
-      { ours: 'ours, join', baseline: 'ours, follow' }]
+    ['heap per kept message of 80 bytes, bytes', 'kept, memory', ARRAY]
   ].map(([workload, table, rows]) => ({ workload, table, rows, show: 'both' }))
 }
 
@@ -139,4 +177,6 @@ const RECOVERY = {
   ].map(([workload, table, show]) => ({ workload, table, rows: RECOVERY_PEERS, show }))
 }
 
-module.exports = [THROUGHPUT, REQUESTS, POLLING, CONNECTIONS, NODES, HISTORY, RECOVERY]
+module.exports = [
+  THROUGHPUT, REQUESTS, POLLING, STREAMS, JOINS, CONNECTIONS, NODES, HISTORY, RECOVERY
+]

@@ -2,12 +2,12 @@
 
 const net = require('node:net')
 const { maskedFrame } = require('./frames')
+const { buildJoin } = require('./messages')
 
 const KEY = 'dGhlIHNhbXBsZSBub25jZQ=='
 /** The reason passed to `onEnd` when the server has sent its FIN. */
 const ENDED = 'the server closed the connection'
 const CONNECTIONS_PER_ADDRESS = 10_000
-const JOIN = maskedFrame('text', Buffer.from('{"event":"open","ref":"1"}'))
 
 // All sockets share one buffer, because each read is processed before the next.
 const readBuffer = Buffer.allocUnsafeSlow(64 * 1024)
@@ -71,11 +71,11 @@ function upgradeRequest (path, compresses) {
 
 /**
  * Resolves with a client after the 101 response, and after socket.io's handshake or a join if the
- * target needs one. `credentials` is the payload of socket.io's CONNECT packet. `client.early` has
- * the bytes that have arrived since the 101.
+ * target needs one. `joins` is the `api` of `buildJoin`, and `credentials` is the payload of
+ * socket.io's CONNECT packet. `client.early` has the bytes that have arrived since the 101.
  */
 function openClient (
-  { port, path, socketIo = false, joins = false, compresses = false, credentials }, number
+  { port, path, socketIo = false, joins, compresses = false, credentials }, number
 ) {
   return new Promise((resolve, reject) => {
     const client = new Client(port, number)
@@ -98,7 +98,7 @@ function openClient (
       if (socketIo && text.indexOf('40{', end) < 0) return
       if (joins && !isHandshakeSent) {
         isHandshakeSent = true
-        client.write(JOIN)
+        client.write(buildJoin(joins, 0))
       }
       if (joins && !text.endsWith('"result":null}')) return
       client.early = text.slice(end + 4)

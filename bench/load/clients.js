@@ -7,9 +7,10 @@ const CONCURRENT_OPENS = 256
 
 /**
  * Opens `count` clients, a limited number at a time. If another node receives the triggers, the
- * result starts with an extra client that is connected to that node.
+ * result starts with an extra client that is connected to that node. `first` is the number of
+ * clients that the server has already.
  */
-async function openClients (target, count) {
+async function openClients (target, count, first) {
   const hasTriggerNode = target.triggerPort !== target.port
   const clients = hasTriggerNode
     ? [await openClient({ ...target, port: target.triggerPort })]
@@ -17,7 +18,7 @@ async function openClients (target, count) {
   const openOne = target.polls ? openPollingClient : openClient
   let started = 0
   const open = async () => {
-    while (started < count) clients.push(await openOne(target, started++))
+    while (started < count) clients.push(await openOne(target, first + started++))
   }
   try {
     await Promise.all(Array.from({ length: Math.min(CONCURRENT_OPENS, count) }, open))

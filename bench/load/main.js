@@ -8,9 +8,11 @@ const { measureFanOut } = require('./fan-out')
 const { buildBurst, buildClose, buildJsonTrigger, buildTrigger } = require('./messages')
 const { measureQuiet } = require('./quiet')
 const { buildPolledRequests, buildRequests } = require('./requests')
+const { joinRooms, measureRejoin } = require('./rooms')
 const { measureSetUp } = require('./set-up')
 const { measureStall } = require('./stall')
 const { measureStream } = require('./stream')
+const { measureStreams } = require('./streams')
 const { measureDeploy, measureDrops, openSubscribers } = require('./subscribers')
 
 const FLOOD_BURST = 256
@@ -22,7 +24,8 @@ let subscribers
 
 serveParent({
   async open ({ group, target, count }) {
-    groups.set(group, await openClients(target, count))
+    const open = groups.get(group) ?? []
+    groups.set(group, open.concat(await openClients(target, count, open.length)))
   },
   close ({ group }) {
     closeClients(groups.get(group) ?? [])
@@ -34,6 +37,7 @@ serveParent({
     measureEcho(groups.get(group), buildRequests(protocol, inFlight), times),
   polledRequests: ({ group, protocol, inFlight, times }) =>
     measureEcho(groups.get(group), buildPolledRequests(protocol, inFlight), times),
+  streams: ({ group, times, ...stream }) => measureStreams(groups.get(group), stream, times),
   fanOut: ({ group, socketIo, count, times }) =>
     measureFanOut(groups.get(group), buildTrigger(socketIo, count), times),
   across: ({ group, socketIo, count, times }) =>
@@ -42,6 +46,12 @@ serveParent({
     measureFanOut(groups.get(group), { ...buildTrigger(false, count), message: undefined }, times),
   joined: ({ group, count, times }) =>
     measureFanOut(groups.get(group), buildJsonTrigger(count), times),
+  joinRooms: ({ group, api }) => joinRooms(groups.get(group), api),
+  async rejoin ({ group, ...options }) {
+    const { joined, ...result } = await measureRejoin(options)
+    groups.set(group, joined)
+    return result
+  },
   replay: ({ target, clients, count }) =>
     measureReplay(target, { ...buildTrigger(false, count), clients }),
   drops: async (options) => measureDrops(await openSubscribers(options), options),

@@ -57,6 +57,14 @@ function buildJsonTrigger (count) {
   return { count, request: maskedFrame('text', Buffer.from(request)) }
 }
 
+/** Returns the frame that joins a room. Its ref is the room. `api` is `joins` or `procedures`. */
+function buildJoin (api, room, since) {
+  const join = api === 'joins'
+    ? { event: 'open', room }
+    : { $call: 'open', kind: 'join', input: { room } }
+  return maskedFrame('text', Buffer.from(JSON.stringify({ ...join, ref: `${room}`, since })))
+}
+
 /** Returns a client's close frame and the server's response. */
 function buildClose () {
   const code = Buffer.from([1000 >> 8, 1000 & 0xff])
@@ -80,6 +88,7 @@ module.exports = {
   SNAPSHOT_REQUEST,
   buildBurst,
   buildClose,
+  buildJoin,
   buildJsonTrigger,
   buildSnapshot,
   buildTrigger,

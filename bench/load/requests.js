@@ -12,6 +12,10 @@ const PROTOCOLS = {
     request: (id) => JSON.stringify({ event: 'buy', ...ORDER, ref: `${id}` }),
     response: (id) => JSON.stringify({ $reply: `${id}`, result: RECEIPT })
   },
+  procedures: {
+    request: (id) => JSON.stringify({ $call: 'buy', ref: `${id}`, input: ORDER }),
+    response: (id) => JSON.stringify({ $reply: `${id}`, result: RECEIPT })
+  },
   'socket.io': {
     request: (id) => `42${id}${JSON.stringify(['buy', ORDER])}`,
     response: (id) => `43${id}${JSON.stringify([RECEIPT])}`

@@ -30,9 +30,9 @@ class Slice {
     if (--this.#inFlight === 0 && this.#stopping) this.#settle.resolve()
   }
 
-  /** Counts a message that is not the end of a round trip. */
-  count () {
-    this.#counted++
+  /** Counts messages that are not the end of a round trip. */
+  count (messages = 1) {
+    this.#counted += messages
   }
 
   /** Aborts the slice, so that `measure` rejects. */

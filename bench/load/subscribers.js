@@ -3,9 +3,9 @@
 const { cpuShare, readUsage } = require('../harness/control')
 const { percentile } = require('../harness/statistics')
 const { openClient } = require('./client')
+const { readTextFrames } = require('./text-frames')
 
 const CONCURRENT_OPENS = 256
-const CLOSE = 0x88
 /** The maximum delay before a client reconnects after the server has closed its connection. */
 const RETRY_MS = 1000
 
@@ -67,7 +67,6 @@ class Subscriber {
   #all
   #client
   #timer
-  #text = ''
   /** The number and the position of the last message received. */
   #last = 0
   #position = ''
@@ -95,9 +94,7 @@ class Subscriber {
       this.#all.closedAt ??= performance.now()
       this.leave(Math.random() * RETRY_MS)
     }
-    client.onBytes = (buffer, length) => this.#read(buffer.latin1Slice(0, length))
-    this.#text = ''
-    this.#read(client.early)
+    readTextFrames(client, (text) => this.#receive(text))
     this.#checkRecovered()
   }
 
@@ -122,22 +119,6 @@ class Subscriber {
       this.#recovery = { beganAt: performance.now(), newest: this.#all.newest }
       this.open().catch(() => this.leave(Math.random() * RETRY_MS))
     }, ms)
-  }
-
-  /** Splits the received bytes into text frames. */
-  #read (bytes) {
-    this.#text += bytes
-    for (;;) {
-      const [, short, high, low] = Array.from(this.#text.slice(0, 4), (byte) => byte.charCodeAt(0))
-      const head = short === 126 ? 4 : 2
-      const end = head + (short === 126 ? high * 256 + low : short)
-      if (!(this.#text.length >= end)) return
-      const text = this.#text.slice(head, end)
-      const isClose = this.#text.charCodeAt(0) === CLOSE
-      this.#text = this.#text.slice(end)
-      if (isClose) return this.#client.onEnd()
-      this.#receive(text)
-    }
   }
 
   #receive (text) {

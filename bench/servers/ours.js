@@ -4,17 +4,17 @@ const { createRequire } = require('node:module')
 const { join } = require('node:path')
 const { SNAPSHOT_REQUEST, buildSnapshot, sayMessage } = require('../load/messages')
 const { TIMER_INTERVAL_MS, readTrigger } = require('./by-hand')
+const JOIN_TASKS = require('./ours-joins')
+const REQUEST_TASKS = require('./ours-requests')
+const { Say, Type } = require('./schemas')
 const { onRequest, querystring } = require('./set-up')
 const { MESSAGES_PER_TOPIC, KEPT_TOPICS, publishNumbered, subscribeEach } = require('./topics')
 
-// Loaded from the repository root, to get the version that this package is tested with.
-const { Type } = createRequire(join(__dirname, '../../package.json'))('typebox')
-
 /** This library, from the built checkout at `checkout`. */
-async function start (
-  { task, asynchronous = false, plugin = {}, role, checkout = join(__dirname, '../..'), ...broker },
-  commands
-) {
+async function start ({
+  task, variant = {}, asynchronous = false, plugin = {}, role, checkout = join(__dirname, '../..'),
+  ...broker
+}, commands) {
   const requireFromCheckout = createRequire(join(checkout, 'package.json'))
   const Fastify = requireFromCheckout('fastify')
   const websock = requireFromCheckout('fastify-websock')
@@ -24,8 +24,9 @@ async function start (
     websock,
     { ...plugin, ...createEngine(requireFromCheckout, broker) }
   )
-  const { topic } = requireFromCheckout('fastify-websock')
-  app.get('/ws', TASKS[task]({ app, asynchronous, commands, role, topic, requireFromCheckout }))
+  app.get('/ws', TASKS[task]({
+    app, variant, asynchronous, commands, role, websock, topic: websock.topic, requireFromCheckout
+  }))
   await app.listen({ host: '127.0.0.1', port: 0, backlog: 4096 })
   // Older checkouts, which `--against` can load, lack this method.
   await app.websock.engineReady?.()
@@ -60,9 +61,10 @@ function createEngine (
   return { engine: redisEngine(client, { prefix: redisPrefix }) }
 }
 
-const Say = Type.Object({ type: Type.Literal('say'), id: Type.Integer(), text: Type.String() })
-
 const TASKS = {
+  ...REQUEST_TASKS,
+  ...JOIN_TASKS,
+
   echo: ({ asynchronous }) => ({
     websocketHandler: {
       handleIn: asynchronous
@@ -79,23 +81,6 @@ const TASKS = {
         : (message, _state, ws) => ws.push(message)
     }
   }),
-
-  requests ({ app, requireFromCheckout }) {
-    const { Order, Receipt, z } = require('./request')
-    const provider = requireFromCheckout('fastify-type-provider-zod')
-    app.setValidatorCompiler(provider.validatorCompiler)
-    app.setSerializerCompiler(provider.serializerCompiler)
-    return buildRequestRoute(Order.extend({ event: z.literal('buy') }), Receipt)
-  },
-
-  typeBoxRequests: () => buildRequestRoute(
-    Type.Object({
-      event: Type.Literal('buy'),
-      item: Type.String({ maxLength: 64 }),
-      quantity: Type.Integer({ minimum: 1 })
-    }),
-    Type.Object({ item: Type.String(), total: Type.Integer() })
-  ),
 
   setUp: () => ({
     onRequest,
@@ -159,29 +144,6 @@ const TASKS = {
     }
   },
 
-  joins ({ app, topic }) {
-    const all = topic('all', { keep: { messages: 100, ms: 60_000 } })
-    const receive = Type.Union([
-      Type.Object({ event: Type.Literal('open') }),
-      Type.Object({ event: Type.Literal('go'), count: Type.Integer() })
-    ])
-    const event = {
-      async open ({ since }, _state, ws) {
-        await ws.follow(all, since)
-        return ws.reply()
-      },
-      go ({ count }) {
-        for (let left = count; left > 0; left--) {
-          void app.websock.broadcast(all, JSON.parse(sayMessage(0)))
-        }
-      }
-    }
-    return {
-      schema: { websocket: { receive, send: Say, joins: { open: Type.Null() } } },
-      websocketHandler: { on: { event } }
-    }
-  },
-
   replay ({ app, topic }) {
     const all = topic('all', { keep: { messages: 100, ms: 3_600_000 } })
     let since
@@ -236,16 +198,6 @@ const TASKS = {
         init: (_request, ws) => { connections.set(ws.id, ws) },
         terminate: (_reason, _state, ws) => { connections.delete(ws.id) }
       }
-    }
-  }
-}
-
-function buildRequestRoute (receive, receipt) {
-  const { buy } = require('./request')
-  return {
-    schema: { websocket: { receive, replies: { buy: receipt } } },
-    websocketHandler: {
-      on: { event: { buy: async (order, _state, ws) => ws.reply(await buy(order)) } }
     }
   }
 }

@@ -4,13 +4,15 @@ const { createServer } = require('node:http')
 const { initTRPC } = require('@trpc/server')
 const { applyWSSHandler } = require('@trpc/server/adapters/ws')
 const { WebSocketServer } = require('ws')
-const { Order, Receipt, buy } = require('./request')
+const { Order, Receipt, Say, StreamInput, buy, generateMessages } = require('./request')
 
 /** tRPC with its WebSocket adapter, without middleware or a data transformer. */
 async function start () {
   const trpc = initTRPC.create({ isDev: false })
   const router = trpc.router({
-    buy: trpc.procedure.input(Order).output(Receipt).mutation(({ input }) => buy(input))
+    buy: trpc.procedure.input(Order).output(Receipt).mutation(({ input }) => buy(input)),
+    read: trpc.procedure.input(StreamInput)
+      .subscription(({ input }) => generateMessages(input, (message) => Say.parse(message)))
   })
   const server = createServer()
   applyWSSHandler({ wss: new WebSocketServer({ server }), router })

@@ -6,6 +6,7 @@ module.exports = [
   require('./pipelined'),
   require('./requests'),
   require('./polling'),
+  require('./streams'),
   ...require('./binary'),
   require('./set-up'),
   require('./idle-memory'),
@@ -16,8 +17,10 @@ module.exports = [
   require('./two-processes'),
   require('./postgres'),
   require('./subscriptions'),
+  require('./join-memory'),
   require('./kept'),
   require('./drops'),
+  require('./rejoin'),
   require('./quiet-beside-flood'),
   require('./compression')
 ]

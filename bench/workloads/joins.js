@@ -1,26 +1,34 @@
 'use strict'
 
 const { measureTable } = require('../harness/table')
-const { JOIN_ROWS } = require('./rows')
+const { KEPT_JOIN_ROWS, PLAIN_JOIN_ROWS } = require('./rows')
 
 const RECEIVERS = 1000
 
-/** Fan-out on a kept topic: clients that have joined it, against `ws.follow` in `init`. */
+const TABLES = [
+  { name: 'joins, plain', topic: 'a plain topic', rows: PLAIN_JOIN_ROWS },
+  { name: 'joins', topic: 'a kept topic', rows: KEPT_JOIN_ROWS }
+]
+
+/** Fan-out to clients that have joined a topic, against a route that subscribes them in `init`. */
 module.exports = {
   name: 'joins',
   groups: [],
   async * run (context) {
-    yield {
-      name: 'joins',
-      title: `Fan-out on a kept topic to ${RECEIVERS.toLocaleString('en')} clients`,
-      unit: 'messages/s',
-      better: 'higher',
-      ...await measureTable({
-        ...context,
-        rows: JOIN_ROWS,
-        connections: RECEIVERS,
-        ask: ({ joins = false }) => [joins ? 'joined' : 'kept', { count: 1 }]
-      })
+    for (const { name, topic, rows } of TABLES) {
+      yield {
+        name,
+        title: `CPU time per message on ${topic} with ${RECEIVERS.toLocaleString('en')} clients`,
+        unit: 'CPU µs',
+        better: 'lower',
+        ...await measureTable({
+          ...context,
+          rows,
+          connections: RECEIVERS,
+          isCpu: true,
+          ask: () => ['joined', { count: 1 }]
+        })
+      }
     }
   }
 }

@@ -5,6 +5,7 @@ const BARE_WS_AGAIN = { ...BARE_WS, name: 'bare ws, again (A/A)', noise: true }
 const FASTIFY_WEBSOCKET = { name: '@fastify/websocket', server: 'fastify-websocket' }
 const OURS = { name: 'ours', server: 'ours' }
 const SOCKET_IO = { name: 'socket.io', server: 'socket.io', socketIo: true, payload: 'event' }
+const TRPC = { name: 'tRPC, zod', server: 'trpc' }
 const ELYSIA = { name: 'Elysia on Bun', server: 'elysia', runtime: 'bun' }
 const OURS_ON_BUN = { ...OURS, name: 'ours on Bun', runtime: 'bun' }
 
@@ -40,16 +41,36 @@ const JSON_ROWS = [
   ])
 ]
 
+function repliesRow (schemas) {
+  return { ...OURS, name: `ours, replies, ${schemas}`, options: { variant: { schemas } } }
+}
+
+function procedureRow (kind, schemas) {
+  const options = { variant: { kind, schemas } }
+  return { ...OURS, name: `ours, ${kind}, ${schemas}`, protocol: 'procedures', options }
+}
+
 /** The zod rows validate request and response. TypeBox serializes the response instead. */
 const REQUEST_ROWS = [
-  ...rowsFor('requests', [
-    { ...OURS, name: 'ours, zod' },
-    { ...OURS, name: 'ours, zod, again (A/A)', noise: true },
-    { ...SOCKET_IO, name: 'socket.io, acknowledgements, zod' },
-    { name: 'tRPC, zod', server: 'trpc' }
+  ...rowsFor('replies', [
+    repliesRow('zod'),
+    { ...repliesRow('zod'), name: 'ours, replies, zod, again (A/A)', noise: true },
+    repliesRow('TypeBox')
   ]),
-  ...rowsFor('typeBoxRequests', [{ ...OURS, name: 'ours, TypeBox' }])
+  ...rowsFor('procedure', [
+    procedureRow('mutation', 'zod'),
+    procedureRow('query', 'zod'),
+    procedureRow('mutation', 'TypeBox')
+  ]),
+  ...rowsFor('requests', [{ ...SOCKET_IO, name: 'socket.io, acknowledgements, zod' }, TRPC])
 ]
+
+const STREAM_ROWS = rowsFor('stream', [
+  procedureRow('stream', 'zod'),
+  { ...procedureRow('stream', 'zod'), name: 'ours, stream, zod, again (A/A)', noise: true },
+  procedureRow('stream', 'TypeBox'),
+  TRPC
+])
 
 // These receivers send nothing, so after 30 s a heartbeat ping would arrive among the messages.
 const NO_PINGS = { plugin: { heartbeatIntervalMs: 600_000 } }
@@ -57,17 +78,21 @@ const NO_PINGS = { plugin: { heartbeatIntervalMs: 600_000 } }
 const SOCKET_IO_POLLING = {
   ...SOCKET_IO, name: 'socket.io, polling', polls: true, options: { transport: 'polling' }
 }
-const POLLING_ROWS = rowsFor('requests', [
-  SOCKET_IO_POLLING,
-  { ...SOCKET_IO_POLLING, name: 'socket.io, polling, again (A/A)', noise: true },
-  {
-    ...OURS,
-    name: 'ours, polling',
-    polls: true,
-    options: { plugin: { ...NO_PINGS.plugin, longPolling: true } }
-  },
-  { ...OURS, name: 'ours, WebSocket', options: NO_PINGS }
-])
+const POLLING_ROWS = [
+  ...rowsFor('requests', [
+    SOCKET_IO_POLLING,
+    { ...SOCKET_IO_POLLING, name: 'socket.io, polling, again (A/A)', noise: true }
+  ]),
+  ...rowsFor('replies', [
+    {
+      ...OURS,
+      name: 'ours, polling',
+      polls: true,
+      options: { plugin: { ...NO_PINGS.plugin, longPolling: true }, variant: { schemas: 'zod' } }
+    },
+    { ...OURS, name: 'ours, WebSocket', options: { ...NO_PINGS, variant: { schemas: 'zod' } } }
+  ])
+]
 
 const FAN_OUT_ROWS = [
   ...rowsFor('fanOut', [
@@ -138,13 +163,30 @@ const KEPT_ROWS = [
   ...rowsFor('kept', [{ ...OURS, options: NO_PINGS, name: 'ours, a kept topic' }])
 ]
 
-const JOIN_ROWS = [
-  ...rowsFor('kept', [
-    { ...OURS, options: NO_PINGS, name: 'ours, follow' },
-    { ...OURS, options: NO_PINGS, name: 'ours, follow, again (A/A)', noise: true }
-  ]),
-  ...rowsFor('joins', [{ ...OURS, options: NO_PINGS, name: 'ours, join', joins: true }])
-]
+/** Returns a row for `joins` and one for procedures. `variant` is that of `ours-joins.js`. */
+function joinRows (variant, suffix = '') {
+  const options = { ...NO_PINGS, variant }
+  return [
+    ...rowsFor('joins', [{ ...OURS, options, name: `ours, joins${suffix}`, api: 'joins' }]),
+    ...rowsFor('procedureJoins', [
+      { ...OURS, options, name: `ours, procedure${suffix}`, api: 'procedures' }
+    ])
+  ]
+}
+
+function joinFanOutRows (name, variant) {
+  const baseline = { ...OURS, name, options: { ...NO_PINGS, variant } }
+  const again = { ...baseline, name: `${name}, again (A/A)`, noise: true }
+  return [
+    ...rowsFor('withoutJoin', [baseline, again]),
+    ...joinRows(variant).map((row) => ({ ...row, joins: row.api }))
+  ]
+}
+
+const PLAIN_JOIN_ROWS = joinFanOutRows('ours, subscribe', {})
+const KEPT_JOIN_ROWS = joinFanOutRows('ours, follow', { isKept: true })
+const JOIN_MEMORY_ROWS = [...joinRows({}), ...joinRows({ isKept: true }, ', with history')]
+const REJOIN_ROWS = joinRows({ isKept: true, isTracked: true })
 
 const REPLAY_ROWS = rowsFor('replay', [
   { ...BARE_WS, note: 'a loop over an array' },
@@ -209,16 +251,20 @@ module.exports = {
   ENGINE_ROWS,
   FAN_OUT_ROWS,
   IDLE_ROWS,
-  JOIN_ROWS,
+  JOIN_MEMORY_ROWS,
   JSON_ROWS,
+  KEPT_JOIN_ROWS,
   KEPT_MEMORY_ROWS,
   KEPT_ROWS,
   LOG_ROWS,
+  PLAIN_JOIN_ROWS,
   POLLING_ROWS,
   PROCESSES_ROWS,
   QUIET_ROWS,
+  REJOIN_ROWS,
   REQUEST_ROWS,
   SET_UP_ROWS,
+  STREAM_ROWS,
   SUBSCRIPTION_ROWS,
   TIMER_ROWS
 }

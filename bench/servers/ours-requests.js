@@ -1,0 +1,48 @@
+'use strict'
+
+const typeBox = require('./schemas')
+
+/** This library's tasks for `requests` and `streams`. `variant.schemas` is `zod` or `TypeBox`. */
+module.exports = {
+  replies (context) {
+    const { buy, z } = require('./request')
+    const { Order, Receipt } = useSchemas(context)
+    const { Type } = typeBox
+    const receive = context.variant.schemas === 'zod'
+      ? Order.extend({ event: z.literal('buy') })
+      : Type.Object({ event: Type.Literal('buy'), ...Order.properties })
+    return {
+      schema: { websocket: { receive, replies: { buy: Receipt } } },
+      websocketHandler: {
+        on: { event: { buy: async (order, _state, ws) => ws.reply(await buy(order)) } }
+      }
+    }
+  },
+
+  /** `variant.kind` is `query` or `mutation`. */
+  procedure (context) {
+    const { buy } = require('./request')
+    const { Order, Receipt } = useSchemas(context)
+    const procedure = context.websock.createProcedure()
+    const declaration = { input: Order, output: Receipt, handler: (order) => buy(order) }
+    return {
+      websocketHandler: { procedures: { buy: procedure[context.variant.kind](declaration) } }
+    }
+  },
+
+  stream (context) {
+    const { generateMessages } = require('./request')
+    const { Say, StreamInput } = useSchemas(context)
+    const read = context.websock.createProcedure()
+      .stream({ input: StreamInput, message: Say, handler: (input) => generateMessages(input) })
+    return { websocketHandler: { procedures: { read } } }
+  }
+}
+
+function useSchemas ({ app, requireFromCheckout, variant }) {
+  if (variant.schemas === 'TypeBox') return typeBox
+  const provider = requireFromCheckout('fastify-type-provider-zod')
+  app.setValidatorCompiler(provider.validatorCompiler)
+  app.setSerializerCompiler(provider.serializerCompiler)
+  return require('./request')
+}
