@@ -119,7 +119,9 @@ export class EventLoop {
       this.#sliceEndsAt = now + TIME_SLICE_MS
       this.atEndOfTurn({ endTurn: () => { this.#sliceEndsAt = undefined } })
     } else if (now > this.#sliceEndsAt) {
-      await new Promise<void>((resolve) => { this.atEndOfTurn({ endTurn: resolve }) })
+      // Each loop resumes in a callback of its own. Loops that resumed together would alternate
+      // after every `await`, and each switch of connection flushes the `WriteBatcher`.
+      await new Promise<void>((resolve) => { setImmediate(resolve) })
     }
   }
 

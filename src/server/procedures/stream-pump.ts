@@ -11,6 +11,9 @@ export interface PumpedCall extends CallScope {
   disconnect (): void
 }
 
+/** A stream runs this long before it lets others run, so that its messages share a write. */
+const BURST_MS = 0.1
+
 /** Sends the messages of one stream, at the speed at which its client consumes them. */
 export class StreamPump {
   readonly #connection: CallsOwner
@@ -40,6 +43,7 @@ export class StreamPump {
     const call = this.#call
     const { io: { loop }, transport: { queue } } = this.#connection
     const iterator = this.#iterator = messages[Symbol.asyncIterator]()
+    let burstEndsAt = 0
     while (!call.hasEnded) {
       const { done, value } = await iterator.next()
       if (done === true) this.#iterator = undefined
@@ -49,8 +53,12 @@ export class StreamPump {
       if (call.hasEnded || done === true) return
       sendOrClose(this.#connection, call.procedure.encoder.message(call.ref, value))
       this.#sent++
-      // A generator that awaits nothing would otherwise starve the event loop.
-      await (this.#isWindowFull && !call.hasEnded ? this.#awaitWindow() : loop.yieldIfDue())
+      if (this.#isWindowFull && !call.hasEnded) await this.#awaitWindow()
+      else if (performance.now() >= burstEndsAt) {
+        // A generator that awaits nothing would otherwise starve the event loop.
+        await loop.yieldIfDue()
+        burstEndsAt = performance.now() + BURST_MS
+      }
     }
   }
 
