@@ -1,7 +1,7 @@
-import { Type, type FastifyPluginAsyncTypebox, type Static } from '@fastify/type-provider-typebox'
-import { topic, typed, type WebsocketTimer } from 'fastify-websock'
+import { Type, type FastifyPluginAsyncTypebox } from '@fastify/type-provider-typebox'
+import { typed, type WebsocketTimer } from 'fastify-websock'
+import { HISTORY_LENGTH, membersOf, messagesOf } from './chat-topics.ts'
 
-const HISTORY_LENGTH = 50
 /** A user who reconnects within this time is not reported as having left. */
 const LEAVE_DELAY_MS = 3000
 const BROKER_TIMEOUT_MS = 2000
@@ -63,22 +63,13 @@ const ToClient = Type.Union([
   Type.Object({ ref: Ref }, { title: 'Acknowledges the message with this ref' })
 ])
 
-/** The messages of a room, kept for clients that reconnect. */
-function history (room: string) {
-  return topic<{ Message: Static<typeof Said> }>(room, {
-    keep: { messages: HISTORY_LENGTH, ms: 86_400_000 }
-  })
-}
-
 /**
- * A chat with one room per connection, presence and message history.
- *
- * It acknowledges messages itself so that it also runs on engines without history, such as NATS.
- * Where there is history, recipes/message-history.ts does the same with less code.
+ * A chat with one room per connection and its own message protocol, for clients that do not use
+ * this library. rooms.ts serves the same rooms with procedures, as a new app would.
  */
 export const chat: FastifyPluginAsyncTypebox = async (app) => {
   const listNicks = (room: string): string[] =>
-    [...new Set(app.websock.presence(room).map(({ key }) => key))]
+    [...new Set(app.websock.presence(membersOf(room)).map(({ key }) => key))]
 
   app.get('/ws/chat/:room', {
     schema: {
@@ -100,14 +91,14 @@ export const chat: FastifyPluginAsyncTypebox = async (app) => {
     },
     websocketHandler: {
       async init ({ params, query: { nick, since } }, ws) {
-        const room = `chat ${params.room}`
-        ws.subscribe(room)
-        ws.track(room, nick)
+        const { room } = params
+        ws.subscribe(membersOf(room))
+        ws.track(membersOf(room), nick)
 
         // A client that passes no `since` gets live messages only.
         const wantsHistory = since !== undefined
         const last = wantsHistory ? HISTORY_LENGTH : 0
-        const followed = await ws.follow(history(room), since, { last })
+        const followed = await ws.follow(messagesOf(room), since, { last })
 
         // The users who have disconnected, each with the timer that will report it.
         const leaving = new Map<string, WebsocketTimer>()
@@ -117,8 +108,9 @@ export const chat: FastifyPluginAsyncTypebox = async (app) => {
       on: {
         event: {
           async say ({ text, ref }, { room, nick }, ws) {
-            const said = { event: 'said', from: nick, text, at: Date.now(), ref } as const
-            const send = () => app.websock.broadcast(history(room), said, { id: [nick, ref] })
+            const message = { event: 'said', from: nick, text, at: Date.now() } as const
+            const said = ref === undefined ? message : { ...message, ref }
+            const send = () => app.websock.broadcast(messagesOf(room), said, { id: [nick, ref] })
             // A client that sends no ref expects no acknowledgement, and does not retry.
             if (ref === undefined) return send()
 

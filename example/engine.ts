@@ -26,6 +26,11 @@ export async function openEngine (
   return processes === 1 ? undefined : localEngine(`example-${process.ppid}`)
 }
 
+/** Returns whether topics can have a history. Without an engine, it is kept in memory. */
+export function hasHistory (engine: Engine | undefined): boolean {
+  return engine === undefined || engine.log !== undefined
+}
+
 // The clients are imported on demand, so that an app without a broker need not install them.
 
 async function openRedis (url: string): Promise<Engine> {

@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, extname, join } from 'node:path'
-import type { FastifyPluginAsync } from 'fastify'
+import type { FastifyInstance, FastifyPluginAsync } from 'fastify'
 
 const TYPES: Readonly<Record<string, string>> = {
   '.html': 'text/html; charset=utf-8',
@@ -9,11 +9,12 @@ const TYPES: Readonly<Record<string, string>> = {
   '.svg': 'image/svg+xml'
 }
 
+const PACKAGE = dirname(require.resolve('fastify-websock/package.json'))
 // The client is one file without imports, so pages can load it directly.
-const CLIENT = join(
-  dirname(require.resolve('fastify-websock/package.json')),
-  'dist/client/index.mjs'
-)
+const CLIENT = join(PACKAGE, 'dist/client/index.mjs')
+
+/** The pages of the manual that the start page links to. */
+const MANUAL = ['index.md', 'getting-started/tutorial.md', 'guides/procedures.md']
 
 /** The source files that the pages link to. */
 const SOURCES = [
@@ -21,11 +22,13 @@ const SOURCES = [
   'answer-writer.ts',
   'ask.ts',
   'chat.ts',
+  'chat-topics.ts',
   'connection-timer/connection-timer.ts',
   'gossip/README.md',
   'gossip/gossip.ts',
   'gossip/protocol.ts',
-  'model.ts'
+  'model.ts',
+  'rooms.ts'
 ]
 
 /** The version of the package. */
@@ -51,18 +54,21 @@ export const pages: FastifyPluginAsync<{ folder: string }> = async (app, { folde
   files.set('client.js', readFileSync(CLIENT))
   for (const name of files.keys()) serve(`/pages/${name}`, name)
 
-  for (const name of SOURCES) {
-    const source = readFileSync(join(folder, '..', name))
-    app.get(`/code/${name}`, (_request, reply) => {
-      reply
-        .header('x-content-type-options', 'nosniff')
-        .type('text/plain; charset=utf-8')
-        .send(source)
-    })
-  }
+  for (const name of SOURCES) serveAsText(app, `/code/${name}`, join(folder, '..', name))
+  for (const name of MANUAL) serveAsText(app, `/manual/${name}`, join(PACKAGE, 'docs', name))
   serve('/', 'index.html')
   serve('/connection-timer', 'connection-timer.html')
   serve('/chat', 'chat.html')
   serve('/answer', 'answer.html')
   serve('/gossip', 'gossip.html')
+}
+
+function serveAsText (app: FastifyInstance, url: string, path: string): void {
+  const content = readFileSync(path)
+  app.get(url, (_request, reply) => {
+    reply
+      .header('x-content-type-options', 'nosniff')
+      .type('text/plain; charset=utf-8')
+      .send(content)
+  })
 }

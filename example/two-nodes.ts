@@ -4,9 +4,10 @@ import { join } from 'node:path'
 import Fastify from 'fastify'
 import websock from 'fastify-websock'
 import { chat } from './chat.ts'
-import { openEngine } from './engine.ts'
+import { hasHistory, openEngine } from './engine.ts'
 import { firstSignal } from './first-signal.ts'
 import { pages } from './pages.ts'
+import { rooms } from './rooms.ts'
 
 // Runs one chat on two processes with a port each: `npm run two-nodes`. REDIS_URL, NATS_URL or
 // POSTGRES_URL connects them through a broker.
@@ -16,6 +17,7 @@ async function startNode (port: number): Promise<void> {
   const app = Fastify({ logger: { level: 'warn' }, routerOptions: { maxParamLength: 128 } })
   const engine = await openEngine(app, { ...process.env, PORT: '0' }, 2)
   await app.register(websock, engine === undefined ? {} : { engine })
+  await app.register(rooms, { hasHistory: hasHistory(engine) })
   await app.register(chat)
   await app.register(pages, { folder: join(__dirname, '..', 'pages') })
   app.get('/healthz', (_request, reply) => reply.code(app.websock.ready() ? 200 : 503).send())

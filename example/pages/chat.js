@@ -1,3 +1,4 @@
+import { createApi, joinRoom } from './client.js'
 import { append, build, buildTime, open } from './page.js'
 
 // Well within the day for which the server remembers refs.
@@ -11,50 +12,17 @@ const offlineButton = document.querySelector('#cut')
 const query = new URLSearchParams(location.search)
 const room = query.get('room')?.trim() || 'lobby'
 const me = query.get('nick')?.trim()
-// The users who are online.
-const names = new Set()
-// The position that the current connection resumed from. Empty on the first connection.
-let since = ''
 
-const handlers = {
-  said ({ from, text, at, ref }) {
-    // After `recovered: false`, the server may replay messages that the page already shows.
-    const id = `said ${from} ${ref ?? `${at} ${text}`}`
-    if (document.getElementById(id)) return
-    const entry = buildMessage(from, buildTime(at), text)
-    entry.id = id
-    append(messages, entry)
-  },
-  joined ({ nick, at }) {
-    names.add(nick)
-    showOnlineUsers()
-    const isOwnReconnect = nick === me && since !== ''
-    if (!isOwnReconnect) note(build('bdi', '', nick), ' joined ', buildTime(at))
-  },
-  left ({ nick, at }) {
-    names.delete(nick)
-    showOnlineUsers()
-    note(build('bdi', '', nick), ' left ', buildTime(at))
-  },
-  here ({ nicks, recovered }) {
-    if (recovered === false && since !== '') note('some messages are missing here')
-    names.clear()
-    for (const nick of nicks) names.add(nick)
-    showOnlineUsers()
-  }
-}
-
-if (me) join()
+if (me) start()
 else document.querySelector('#enter').hidden = false
 
-function join () {
-  const path = `/ws/chat/${encodeURIComponent(room)}?nick=${encodeURIComponent(me)}`
-  const client = open((position) => {
-    since = position
-    return `${path}&since=${since}`
-  }, { WebSocket: createSwitchableSocket(() => client.wake()) })
-  for (const [event, handler] of Object.entries(handlers)) client.on(event, handler)
-  const say = createOutbox(client)
+function start () {
+  const path = `/ws/rooms?nick=${encodeURIComponent(me)}`
+  const client = open(() => path, { WebSocket: createSwitchableSocket(() => client.wake()) })
+  const api = createApi(client)
+  watchMessages(api)
+  watchPresence(api)
+  const say = createOutbox(api)
   document.querySelector('#say').addEventListener('submit', (event) => {
     event.preventDefault()
     if (textField.value.trim() !== '') say(textField.value)
@@ -66,6 +34,38 @@ function join () {
   document.querySelector('#title').textContent = me
   document.querySelector('#talk').hidden = false
   offlineButton.hidden = false
+}
+
+function watchMessages (api) {
+  let isFirstJoin = true
+  joinRoom(api.watch, { room }, {
+    onJoin ({ recovered }) {
+      if (!recovered && !isFirstJoin) note('some messages may be missing here')
+      isFirstJoin = false
+    },
+    onMessage: showMessage,
+    onError: (error) => note(`cannot join this room: ${error.message}`)
+  })
+}
+
+function watchPresence (api) {
+  let online = new Set()
+  joinRoom(api.enter, { room }, {
+    onJoin ({ result }) {
+      online = new Set(result)
+      showOnlineUsers(online)
+    },
+    onMessage ({ joined, left }) {
+      for (const nick of left) {
+        if (online.delete(nick)) noteUser(nick, 'left')
+      }
+      for (const nick of joined) {
+        if (!online.has(nick)) noteUser(nick, 'joined')
+        online.add(nick)
+      }
+      showOnlineUsers(online)
+    }
+  })
 }
 
 /** Returns a WebSocket class that the button takes offline, to simulate a network failure. */
@@ -92,7 +92,7 @@ function createSwitchableSocket (onOnline) {
  * as pending and stored in `sessionStorage`, per room and user. A reloaded page resends it with the
  * same `ref`, so the server can deduplicate it.
  */
-function createOutbox (client) {
+function createOutbox (api) {
   const key = JSON.stringify([room, me])
   const texts = new Map(JSON.parse(sessionStorage.getItem(key) ?? '[]'))
   const save = () => sessionStorage.setItem(key, JSON.stringify([...texts]))
@@ -101,8 +101,7 @@ function createOutbox (client) {
     const entry = buildMessage(me, state, text)
     pending.append(entry)
     try {
-      const options = { retry: true, timeoutMs: RETRY_TIMEOUT_MS }
-      await client.request({ event: 'say', text, ref }, options)
+      await api.say({ room, text }, { retry: true, ref, timeoutMs: RETRY_TIMEOUT_MS })
       entry.remove()
       texts.delete(ref)
       save()
@@ -120,6 +119,15 @@ function createOutbox (client) {
   }
 }
 
+function showMessage ({ from, text, at, ref }) {
+  // After `recovered: false`, the server may replay messages that the page already shows.
+  const id = `said ${from} ${ref ?? `${at} ${text}`}`
+  if (document.getElementById(id)) return
+  const entry = buildMessage(from, buildTime(at), text)
+  entry.id = id
+  append(messages, entry)
+}
+
 function buildMessage (from, state, text) {
   // <bdi> keeps a right-to-left name from reordering the text around it.
   const words = build('p', 'text', text)
@@ -133,7 +141,11 @@ function note (...content) {
   append(messages, build('li', 'note', ...content))
 }
 
-function showOnlineUsers () {
-  const sorted = [...names].sort((a, b) => a.localeCompare(b))
+function noteUser (nick, action) {
+  note(build('bdi', '', nick), ` ${action} `, buildTime(Date.now()))
+}
+
+function showOnlineUsers (online) {
+  const sorted = [...online].sort((a, b) => a.localeCompare(b))
   document.querySelector('#here').textContent = sorted.join(', ')
 }
