@@ -22,6 +22,7 @@ import { PACKED_PAGES, RECIPES } from './pages.ts'
 const root = resolve(__dirname, '../..')
 /** The blocks that cannot be compiled here, by page and number, and where they are tested. */
 const ELSEWHERE = new Map([
+  ['docs/getting-started/tutorial.md 7', 'tutorial.long.test.ts, which applies the diffs first'],
   ['docs/deployment/runtimes.md 1', 'runtimes/runtimes.long.test.ts; it needs the types of Bun'],
   ['docs/deployment/runtimes.md 2', 'not in CI, as the page says: it needs NestJS'],
   ['docs/deployment/multiple-processes.md 2', 'engines/local-log.test.ts; not in Node 20'],
@@ -31,7 +32,9 @@ const ELSEWHERE = new Map([
 /** The pages whose named blocks are in the folder of another page, because they are one app. */
 const CONTINUES = new Map([['example/recipes/react-app.md', 'docs/guides/react.md']])
 /** The languages of blocks without code of this library. */
-const OTHER_LANGUAGES = ['', 'html', 'json', 'nginx', 'promql', 'sh', 'sql', 'text', 'yaml']
+const OTHER_LANGUAGES = [
+  '', 'diff', 'html', 'json', 'nginx', 'promql', 'sh', 'sql', 'text', 'yaml'
+]
 /** The compiler gets the blocks as files of this folder. No file is written. */
 const folder = join(__dirname, 'blocks')
 const imported = readdirSync(join(__dirname, 'modules')).map((name) => name.replace(/\.txt$/, ''))

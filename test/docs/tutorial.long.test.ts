@@ -10,10 +10,12 @@ import { skipWithout } from '../helpers/browser.ts'
 import { startProgram } from '../helpers/example.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { watchOutput } from './output.ts'
-import { namedBlocksOf, readPage, ROOT } from './pages.ts'
+import { readPage, ROOT } from './pages.ts'
+import { filesByStep, type Library } from './tutorial-steps.ts'
 
 // Follows the tutorial in an empty folder. Instead of running `npm install`, it links the packages
 // that the command names from this repository. Node 20 has a global WebSocket only behind a flag.
+// Each step has its own folder in src/, so that one run of the compiler checks them all.
 
 const page = readPage('docs/getting-started/tutorial.md')
 const OLD_NODE = Number(process.versions.node.split('.')[0]) < 22
@@ -25,73 +27,157 @@ const env = (variables: NodeJS.ProcessEnv = {}): NodeJS.ProcessEnv => ({
 })
 
 const blocks = [...page.matchAll(/^```sh\n([^]*?)\n```$/gm)].map(([, text = '']) => text)
-const [create = '', start = '', talk = '', test = '', firstNode = '', secondNode = ''] = blocks
+const [create = '', , , start = '', talk = '', test = '', firstNode = '', secondNode = ''] = blocks
+const LAST_STEP = 13
 const cwd = mkdtempSync(join(tmpdir(), 'websock-tutorial-'))
 t.teardown(() => rm(cwd, { recursive: true, force: true }))
 
-void t.test('the project compiles', async (t) => {
-  t.equal(blocks.length, 6, 'this file runs every block of commands')
+void t.test('every step compiles, with TypeBox and with zod', async (t) => {
+  t.equal(blocks.length, 8, 'this file runs every block of commands')
   await run(create.replaceAll(/^npm install .*$/gm, ''))
-  for (const [, names = ''] of create.matchAll(/^npm install (?:--save-dev )?(.*)/gm)) {
+  for (const [, names = ''] of page.matchAll(/^npm install (?:--save-dev )?(.*)/gm)) {
     for (const name of names.split(' ')) {
       await link(name.replace(/^.*\/(fastify-websock)-\S+\.tgz$/, '$1'))
     }
   }
-  await mkdir(join(cwd, 'src'))
-  for (const { name, text } of namedBlocksOf(page)) {
-    await writeFile(join(cwd, name.endsWith('.json') ? '' : 'src', name), text)
+  for (const library of ['typebox', 'zod'] as const) {
+    const steps = filesByStep(page, library)
+    t.equal(steps.length, LAST_STEP)
+    for (const [index, files] of steps.entries()) {
+      await save(join(cwd, 'src', folderOf(index + 1, library)), files)
+    }
   }
   await t.resolves(run(start.split('\n')[0] ?? ''))
 })
 
-void t.test('its tests pass', async (t) => {
-  t.match(await run(lastLine(test)), /\bpass 2\n/)
+void t.test('step 3 serves the console', async (t) => {
+  const server = await startNode(t, inStep(3, start))
+  t.match(await (await fetch(server.http('/docs/json'))).text(), 'greet')
 })
 
-void t.test('the client sends a line, and reports an empty one as invalid', async (t) => {
-  const server = await startNode(t, start, { PORT: '0' })
-  const ann = startClient(t, `${lastLine(talk)} ${server.port}`)
-  ann.type('hello')
-  await t.resolves(ann.prints('ann: hello'))
+void t.test('step 4 prints the result of the query', async (t) => {
+  const { ann } = await startStep(t, 4)
+  t.equal(await ann.prints('Welcome'), 'Welcome to lobby, ann')
+})
+
+void t.test('step 5 reports an empty line as invalid', async (t) => {
+  const { ann } = await startStep(t, 5)
   ann.type('')
   t.match(await ann.prints('not confirmed'), /text/)
 })
 
-void t.test('with Redis, a client recovers after its node restarts', {
+void t.test('step 6 delivers a line to another client', async (t) => {
+  const { ann, connect } = await startStep(t, 6)
+  await ann.prints('(joined)')
+  connect('bob').type('hello')
+  await t.resolves(ann.prints('bob: hello'))
+})
+
+void t.test('step 7 replays a line to a later client', async (t) => {
+  const { ann, connect } = await startStep(t, 7)
+  ann.type('hello')
+  await ann.prints('ann: hello')
+  await t.resolves(connect('bob').prints('ann: hello'))
+})
+
+void t.test('step 8 delivers a line that was typed while the server was down', async (t) => {
+  const { ann, server } = await startStep(t, 8)
+  await ann.prints('(joined)')
+  await server.stop()
+  ann.type('hello')
+  await startNode(t, inStep(8, start), { PORT: String(server.port) })
+  await t.resolves(ann.prints('ann: hello'))
+})
+
+void t.test('step 9 reports who comes and goes', async (t) => {
+  const { ann, connect } = await startStep(t, 9)
+  await ann.prints('(online: ann)')
+  const bob = connect('bob')
+  await t.resolves(ann.prints('(bob is online)'))
+  bob.stop()
+  await t.resolves(ann.prints('(bob is offline)'))
+})
+
+void t.test('step 10 prints the words of the stream', async (t) => {
+  const { ann } = await startStep(t, 10)
+  ann.type('/countdown')
+  await t.resolves(ann.prints('three'))
+  await t.resolves(ann.prints('two'))
+})
+
+void t.test('step 11 rejects a join of the staff room', async (t) => {
+  const { connect } = await startStep(t, 11)
+  t.equal(await connect('ann', 'staff').prints('rejected'), '(rejected: You may not enter staff)')
+})
+
+void t.test('the tests of step 12 pass, with TypeBox and with zod', async (t) => {
+  for (const library of ['typebox', 'zod'] as const) {
+    t.match(await run(inStep(12, test, library)), /\bpass 2\n/, library)
+  }
+})
+
+void t.test('in step 13, a client recovers after its node restarts', {
   skip: skipWithout('redis-server')
 }, async (t) => {
   const REDIS_URL = `redis://127.0.0.1:${(await startRedis(t)).port}`
-  const first = await startNode(t, firstNode, { REDIS_URL, PORT: '0' })
-  const second = await startNode(t, secondNode, { REDIS_URL, PORT: '0' })
-  const ann = startClient(t, `node dist/talk.js ann ${first.port}`)
-  const bob = startClient(t, `node dist/talk.js bob ${second.port}`)
-  await ann.prints('online: ann, bob')
+  const first = await startNode(t, inStep(13, firstNode), { REDIS_URL })
+  const second = await startNode(t, inStep(13, secondNode), { REDIS_URL })
+  const ann = startClient(t, inStep(13, `node dist/talk.js ann lobby ${first.port}`))
+  await ann.prints('(joined)')
+  const bob = startClient(t, inStep(13, `node dist/talk.js bob lobby ${second.port}`))
+  await ann.prints('(bob is online)')
 
   await first.stop()
   ann.type('sent while offline')
   bob.type('missed by ann')
   await bob.prints('bob: missed by ann')
-  await startNode(t, firstNode, { REDIS_URL, PORT: String(first.port) })
+  await startNode(t, inStep(13, firstNode), { REDIS_URL, PORT: String(first.port) })
 
-  await t.resolves(ann.prints('(reconnected)'))
+  await t.resolves(ann.prints('(recovered)'))
   await t.resolves(ann.prints('bob: missed by ann'))
   await t.resolves(bob.prints('ann: sent while offline'))
 })
 
-/** Starts the server of a block, with these variables instead of those in its command. */
-function startNode (t: Teardown, block: string, variables: NodeJS.ProcessEnv) {
-  const words = lastLine(block).split(' ').filter((word) => !word.includes('='))
-  return startProgram(t, words, cwd, env(variables))
+function folderOf (step: number, library: Library): string {
+  return `${library}-${step}`
+}
+
+/** Returns the last command of a block, for the compiled files of a step. */
+function inStep (step: number, block: string, library: Library = 'typebox'): string {
+  return lastLine(block).replace('dist/', `dist/${folderOf(step, library)}/`)
+}
+
+async function save (folder: string, files: ReadonlyMap<string, string>): Promise<void> {
+  await mkdir(folder)
+  for (const [name, text] of files) {
+    await writeFile(join(name === 'tsconfig.json' ? cwd : folder, name), text)
+  }
+}
+
+/** Starts the server of a step and Ann's client. `connect` starts another client. */
+async function startStep (t: Teardown, step: number) {
+  const server = await startNode(t, inStep(step, start))
+  const connect = (nick: string, room = 'lobby') =>
+    startClient(t, inStep(step, talk).replace(/ann$/, `${nick} ${room} ${server.port}`))
+  return { server, connect, ann: connect('ann') }
+}
+
+/** Starts a server on a free port, with these variables instead of those in its command. */
+function startNode (t: Teardown, command: string, variables: NodeJS.ProcessEnv = {}) {
+  const words = command.split(' ').filter((word) => !word.includes('='))
+  return startProgram(t, words, cwd, env({ PORT: '0', ...variables }))
 }
 
 /** Starts the terminal client. `prints` waits for the next line that contains a string. */
 function startClient (t: Teardown, command: string) {
   const [program = '', ...args] = command.split(' ')
   const child = spawn(program, args, { cwd, env: env(), stdio: ['pipe', 'pipe', 'inherit'] })
-  t.teardown(() => child.kill('SIGKILL'))
+  const stop = (): boolean => child.kill('SIGKILL')
+  t.teardown(stop)
   return {
     type: (line: string) => child.stdin.write(`${line}\n`),
-    prints: watchOutput(child.stdout)
+    prints: watchOutput(child.stdout),
+    stop
   }
 }
 
