@@ -32,7 +32,9 @@ function applyDiff (source: string, diff: string): string {
       return `\n${kept.join('\n')}\n`
     }
     const parts = result.split(without('+'))
-    if (parts.length !== 2) throw new Error(`This hunk fits in ${parts.length - 1} places:\n${hunk}`)
+    if (parts.length !== 2) {
+      throw new Error(`This hunk fits in ${parts.length - 1} places:\n${hunk}`)
+    }
     result = parts.join(without('-'))
   }
   return result.slice(1)

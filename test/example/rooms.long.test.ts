@@ -68,6 +68,6 @@ void t.test('without history, delivers live messages and fails during an outage'
   t.match(messages, [{ from: 'ann', text: 'one' }])
 
   network.goDown()
-  await t.rejects(ann.say({ ...LOBBY, text: 'two' }), { statusCode: 503 })
+  await t.rejects(ann.say({ ...LOBBY, text: 'two' }), { code: 'UNCONFIRMED' })
   network.goUp()
 })
