@@ -1,5 +1,8 @@
 import t, { type Test } from 'tap'
 import { createApi, joinRoom, readStream } from '../../src/client/index.ts'
+import { startNats } from '../helpers/brokers.ts'
+import { openPage, skipWithout } from '../helpers/browser.ts'
+import { startExample } from '../helpers/example.ts'
 import type { TestServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 import { createNetwork, openClient, startPlugin } from './helpers.ts'
@@ -68,6 +71,41 @@ void t.test('without history, delivers live messages and fails during an outage'
   t.match(messages, [{ from: 'ann', text: 'one' }])
 
   network.goDown()
-  await t.rejects(ann.say({ ...LOBBY, text: 'two' }), { code: 'UNCONFIRMED' })
+  await t.rejects(ann.say({ ...LOBBY, text: 'two' }), { code: 'SERVICE_UNAVAILABLE' })
   network.goUp()
+})
+
+void t.test('the example server chooses the mutation that works on NATS', {
+  skip: skipWithout('nats-server')
+}, async (t) => {
+  const nats = await startNats(t)
+  const server = await startExample(t, 0, { NATS_URL: `nats://127.0.0.1:${nats.port}` })
+  const api: any = createApi(openClient(t, server.ws('/ws/rooms')))
+  const { messages } = await joinLobby(api.watch)
+
+  await api.say({ ...LOBBY, text: 'one' })
+  await until(() => messages.length > 0)
+  t.match(messages, [{ from: 'guest', text: 'one' }])
+})
+
+void t.test('the console lists the route first, and its prefilled calls work', {
+  skip: skipWithout('chromium')
+}, async (t) => {
+  const { page, problems } = await openPage(t, (await startExample(t)).http('/docs'))
+  await page.click('.card')
+  t.match(await page.textContent('.url'), '/ws/rooms')
+  await page.click('form .primary')
+  await page.waitForSelector('.state[data-state=connected]')
+
+  for (const [procedure, expected] of [
+    ['members', 'members result'],
+    ['watch', 'watch result'],
+    ['say', 'watch message'],
+    ['countdown', 'countdown message']
+  ]) {
+    await page.selectOption('.composer select', `receive.${procedure}`)
+    await page.click('.composer .primary')
+    await page.waitForSelector(`.log strong:text-is("${expected}")`)
+  }
+  t.strictSame(problems, [])
 })
