@@ -64,7 +64,8 @@ function watchPresence (api) {
         online.add(nick)
       }
       showOnlineUsers(online)
-    }
+    },
+    onError: (error) => note(`cannot show who is online: ${error.message}`)
   })
 }
 

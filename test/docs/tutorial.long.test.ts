@@ -107,7 +107,8 @@ void t.test('step 10 prints the words of the stream', async (t) => {
 
 void t.test('step 11 rejects a join of the staff room', async (t) => {
   const { connect } = await startStep(t, 11)
-  t.equal(await connect('ann', 'staff').prints('rejected'), '(rejected: You may not enter staff)')
+  const line = await connect('ann', 'staff').prints('chat ended')
+  t.equal(line, '(chat ended: You may not enter staff)')
 })
 
 void t.test('the tests of step 12 pass, with TypeBox and with zod', async (t) => {
