@@ -37,13 +37,16 @@ export async function sendCall (
   // The key is not the frame's ref: the reply to an abandoned attempt could settle the next one.
   const key = options.ref === undefined ? {} : { key: options.ref }
   const encodings = client.codecs.encode(buildCall(target, input, { ...fields, ...key, ref }))
-  const sendOptions = { ...options, canRetry: fields.kind !== 'stream' } as SendOptions
+  // Not spread, which would lose the `signal` of an AbortController or a Request: it is a getter.
+  const { signal, timeoutMs, retry } = options
+  const canRetry = fields.kind !== 'stream'
+  const sendOptions = { signal, timeoutMs, retry, canRetry } as SendOptions
   const onAbandoned = (): void => cancel(client, ref)
   try {
     return await client.requests.send(ref, encodings, sendOptions, onAbandoned)
   } catch (error) {
     // The reason of the signal may be the error of another call.
-    const isOwnReply = error instanceof ReplyError && error !== options.signal?.reason
+    const isOwnReply = error instanceof ReplyError && error !== signal?.reason
     throw isOwnReply ? Object.assign(error, { procedure: path }) : error
   }
 }
