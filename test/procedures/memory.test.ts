@@ -1,5 +1,7 @@
 import t from 'tap'
+import { typed } from '../../src/index.ts'
 import { KIB, MIB, retainedBy } from '../helpers/memory.ts'
+import { gate, until } from '../helpers/until.ts'
 import { aborted, procedure, start } from './server.ts'
 
 void t.test('calls do not retain an oversized `since`', async (t) => {
@@ -15,4 +17,39 @@ void t.test('calls do not retain an oversized `since`', async (t) => {
     t.equal((await peer.rest()).length, 40)
   })
   t.ok(bytes < 4 * MIB, `${bytes} bytes`)
+})
+
+void t.test('acknowledgements retain nothing, even while the mailbox is busy', async (t) => {
+  const count = 20_000
+  const proceed = gate()
+  const block = procedure.mutation({ handler: () => proceed.opened })
+  const feed = procedure.stream({
+    async * handler (_input, { signal }) {
+      for (let index = 0; index < count; index++) yield 0
+      await aborted(signal)
+    }
+  })
+  const { peer, websock } = await start(t, { block, feed })
+  peer.stream('feed', 1)
+  peer.call('block', 2)
+  await until(() => peer.client.received.length === count)
+  const bytes = await retainedBy(async () => {
+    // Every other one repeats the count, and so is invalid.
+    for (let index = 1; index <= count; index++) peer.send({ $ack: 1, count: index >> 1 })
+    await until(() => websock.stats().routes['/']?.messagesReceived === count + 2)
+  })
+  t.ok(bytes < 2 * MIB, `${bytes} bytes`)
+  proceed.open()
+})
+
+void t.test('$dates names a key once, however many dates it contains', async (t) => {
+  const key = 'k'.repeat(10 * KIB)
+  const dates = procedure.query({
+    input: typed(),
+    handler: (name) => ({ [name]: Array.from({ length: 1000 }, () => new Date(0)) })
+  })
+  const { peer } = await start(t, { dates })
+  const reply = await peer.ask('dates', key)
+  t.equal(Object.keys(reply.$dates.result[key]).length, 1000)
+  t.equal(JSON.stringify(reply).split(key).length - 1, 2, 'in the result, and in $dates')
 })

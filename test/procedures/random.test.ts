@@ -1,5 +1,5 @@
 // Random calls of all kinds on two nodes, with cancels, revocations, outages and disconnects.
-// `FUZZ_SEED=7 FUZZ_RUNS=100` tries the seeds 7 to 106.
+// `FUZZ_SEED=7 FUZZ_RUNS=100 npx tap --timeout=0 FILE` tries the seeds 7 to 106.
 import { setImmediate as turn } from 'node:timers/promises'
 import type { Test } from 'tap'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
