@@ -1,6 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import { existsSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
+import type * as Client from '../../src/client/index.ts'
 import type * as Local from '../../src/engines/local-engine.ts'
 import type * as Postgres from '../../src/engines/postgres-engine.ts'
 import type * as Redis from '../../src/engines/redis-engine.ts'
@@ -17,11 +18,20 @@ export function loadCurrent (): Release { return load(ROOT) }
 
 /** Loads the source of a released commit into this process. */
 export function loadRelease (t: Teardown, commit: string): Release {
+  return load(extractSource(t, commit))
+}
+
+/** Loads the client of a released commit into this process. */
+export function loadReleasedClient (t: Teardown, commit: string): typeof Client {
+  return require(join(extractSource(t, commit), 'src/client/index.ts'))
+}
+
+function extractSource (t: Teardown, commit: string): string {
   const folder = createFolder(t)
   const input = execFileSync('git', ['archive', commit, 'src'], { cwd: ROOT, maxBuffer: 2 ** 28 })
   execFileSync('tar', ['x'], { cwd: folder, input })
   symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'))
-  return load(folder)
+  return folder
 }
 
 function load (root: string): Release {
