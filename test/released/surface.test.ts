@@ -37,16 +37,19 @@ void t.test('each released route of the example server answers', async (t) => {
 
 // programs/ has a program for each release, with each of its exports, options, callbacks and
 // spelled-out generics. They import the built package.
-void t.test('the program of each release compiles', async (t) => {
-  const folder = join(__dirname, 'programs')
-  const paths = readdirSync(folder).map((name) => join(folder, name))
-  const { errorsOf } = compile(paths, {
-    module: ts.ModuleKind.NodeNext,
-    moduleResolution: ts.ModuleResolutionKind.NodeNext,
-    target: ts.ScriptTarget.ES2023,
-    lib: ['lib.es2023.d.ts', 'lib.esnext.disposable.d.ts', 'lib.dom.d.ts'],
-    exactOptionalPropertyTypes: true,
-    noUncheckedIndexedAccess: true
+for (const exactOptionalPropertyTypes of [true, false]) {
+  const setting = `exactOptionalPropertyTypes: ${exactOptionalPropertyTypes}`
+  void t.test(`the program of each release compiles with ${setting}`, async (t) => {
+    const folder = join(__dirname, 'programs')
+    const paths = readdirSync(folder).map((name) => join(folder, name))
+    const { errorsOf } = compile(paths, {
+      module: ts.ModuleKind.NodeNext,
+      moduleResolution: ts.ModuleResolutionKind.NodeNext,
+      target: ts.ScriptTarget.ES2023,
+      lib: ['lib.es2023.d.ts', 'lib.esnext.disposable.d.ts', 'lib.dom.d.ts'],
+      exactOptionalPropertyTypes,
+      noUncheckedIndexedAccess: true
+    })
+    for (const path of paths) t.strictSame(errorsOf(path), [], path)
   })
-  for (const path of paths) t.strictSame(errorsOf(path), [], path)
-})
+}

@@ -89,7 +89,7 @@ app.get('/', {
 
 // ── A handler with explicit types
 
-const declared: WebsocketHandler<{ State: State, Procedures: typeof procedures }> = {
+const declared: WebsocketHandler<{ State: State }, typeof procedures> = {
   init: (_args, ws) => ws.ok({ user: 'ann' }),
   procedures
 }
@@ -98,9 +98,10 @@ expectType<Promise<string>>()(
   createApi(connect<ContractOf<typeof declaredRoute>>('')).users.whoami()
 )
 
+// @ts-expect-error a client could not know the procedures
 export const withoutTheirType: WebsocketHandler<{ State: State }> = { procedures }
 // @ts-expect-error the procedures need another state
-export const withOtherState: WebsocketHandler<{ State: number }> = { procedures }
+export const withOtherState: WebsocketHandler<{ State: number }, typeof procedures> = { procedures }
 
 // ── Programs for 0.5.0
 

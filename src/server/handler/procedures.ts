@@ -23,10 +23,10 @@ export interface CallMessage {
 
 /**
  * `Yes` if `P`, the type of a handler's `procedures`, is known to contain a procedure. With an
- * index signature it is not: every handler that is declared as a `WebsocketHandler` has one.
+ * index signature it is not: the handler of every route from `defineWebsocketRoute` has one.
  */
 export type IfProcedures<P, Yes, No> =
-  true extends (string extends keyof P ? false : ContainsProcedure<P, []>) ? Yes : No
+  true extends (string extends keyof NonNullable<P> ? false : ContainsProcedure<P, []>) ? Yes : No
 
 /** The search is limited in depth, because a property of the handler's own may be recursive. */
 type ContainsProcedure<P, Depth extends unknown[]> = unknown extends P ? false
@@ -40,7 +40,11 @@ type ContainsProcedure<P, Depth extends unknown[]> = unknown extends P ? false
 // A route infers its state from `procedures` too, because TypeScript checks them before it reads
 // `init`. That needs `MaybeProcedures`: inside a condition, inference does not reach into groups.
 export type ProceduresOption<P, State> =
-  MaybeProcedures<State> & IfProcedures<P, WithProcedures<P> & Checks<P, State>, unknown>
+  MaybeProcedures<State> & DeclaredProcedures<P, State>
+
+/** Requires `procedures` if `P` contains any. Otherwise it adds nothing. */
+export type DeclaredProcedures<P, State> =
+  IfProcedures<P, WithProcedures<P> & Checks<P, State>, unknown>
 
 type WithProcedures<P> = {
   /** The queries, mutations, streams and joins of this route. Plain objects group them. */
