@@ -1,9 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import createError from '@fastify/error'
-import {
-  Type, type FastifyPluginAsyncTypebox, type TypeBoxTypeProvider
-} from '@fastify/type-provider-typebox'
-import { createProcedure, withTypeProvider, type ContractOf } from 'fastify-websock'
+import { Type, type FastifyPluginAsyncTypebox } from '@fastify/type-provider-typebox'
 
 interface TokenAuthOptions {
   /** Resolves with the token's claims, or with undefined if it is invalid or has expired. */
@@ -11,11 +7,6 @@ interface TokenAuthOptions {
 }
 
 const Token = Type.String({ maxLength: 8192 })
-const Question = Type.Object({
-  event: Type.Literal('authenticate'),
-  ref: Type.Optional(Type.String())
-})
-const Answer = Type.Object({ token: Type.Optional(Type.Union([Token, Type.Null()])) })
 
 // The client reconnects after a close code from 3000 to 3999, and stops after 4000 to 4999.
 const EXPIRED = [3000, 'the token has expired'] as const
@@ -27,35 +18,22 @@ const ASK_AFTER_MS = [0, 2000, 5000]
 /** When to stop waiting. It must be below `initTimeoutMs`. */
 const GIVE_UP_AFTER_MS = 9000
 
-const InvalidToken = createError('INVALID_TOKEN', 'The token is invalid', 401)
-
-const procedure = createProcedure<{ State: { user: string }, TypeProvider: TypeBoxTypeProvider }>()
-const { defineWebsocketRoute } = withTypeProvider<TypeBoxTypeProvider>()
-
-export type Contract = ContractOf<ReturnType<typeof buildRoute>>
+export const schema = {
+  websocket: {
+    receive: Type.Union([
+      Type.Object({ event: Type.Literal('whoami') }),
+      Type.Object({ event: Type.Literal('renew'), token: Token })
+    ]),
+    send: Type.Object({ event: Type.Literal('authenticate'), ref: Type.Optional(Type.String()) }),
+    answer: Type.Object({ token: Type.Optional(Type.Union([Token, Type.Null()])) }),
+    replies: { whoami: Type.String(), renew: Type.Null() }
+  }
+}
 
 /** Asks each new connection for an access token, which the client can renew before it expires. */
 export const tokenAuth: FastifyPluginAsyncTypebox<TokenAuthOptions> = async (app, options) => {
-  app.get('/ws/token', buildRoute(options))
-}
-
-function buildRoute ({ verifyToken }: TokenAuthOptions) {
-  const whoami = procedure.query({ handler: (_input, { state }) => state.user })
-
-  const renew = procedure.mutation({
-    input: Token,
-    async handler (token, { state, ws }) {
-      const claims = await verifyToken(token)
-      if (claims?.sub !== state.user) {
-        throw new InvalidToken()
-      }
-      // Replaces the earlier deadline.
-      ws?.closeAt(claims.exp * 1000, ...EXPIRED)
-    }
-  })
-
-  return defineWebsocketRoute({
-    schema: { websocket: { send: Question, answer: Answer } },
+  app.get('/ws/token', {
+    schema,
     websocketHandler: {
       async init (_args, ws) {
         const answer = await askRepeatedly((signal) => {
@@ -64,22 +42,35 @@ function buildRoute ({ verifyToken }: TokenAuthOptions) {
         if (answer === undefined) {
           return ws.stop('normal', NO_ANSWER)
         }
-        const claims = answer.token ? await verifyToken(answer.token) : undefined
+        const claims = answer.token ? await options.verifyToken(answer.token) : undefined
         if (claims === undefined) {
           return ws.stop('normal', UNAUTHORIZED)
         }
         ws.closeAt(claims.exp * 1000, ...EXPIRED)
         return ws.ok({ user: claims.sub })
       },
-      procedures: { whoami, renew }
+      on: {
+        event: {
+          whoami: (_message, { user }, ws) => ws.reply(user),
+          async renew ({ token }, { user }, ws) {
+            const claims = await options.verifyToken(token)
+            if (claims?.sub !== user) {
+              throw Object.assign(new Error('The token is invalid'), { statusCode: 401 })
+            }
+            // Replaces the earlier deadline.
+            ws.closeAt(claims.exp * 1000, ...EXPIRED)
+            return ws.reply()
+          }
+        }
+      }
     }
   })
 }
 
 /** Resolves with the first answer to any of the questions, or with undefined if none comes. */
-async function askRepeatedly<Result> (
-  ask: (signal: AbortSignal) => Promise<Result>
-): Promise<Result | undefined> {
+async function askRepeatedly<Answer> (
+  ask: (signal: AbortSignal) => Promise<Answer>
+): Promise<Answer | undefined> {
   const finished = new AbortController()
   const { signal } = finished
   const answers = ASK_AFTER_MS.map(async (ms) => {

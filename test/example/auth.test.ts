@@ -4,7 +4,7 @@ import { connect } from '../helpers/client.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { buildApp, type Teardown } from '../helpers/server.ts'
 import { turns, until } from '../helpers/until.ts'
-import { apiOf, errorOf, openClient, sendJson, startPlugin, untilClosed } from './helpers.ts'
+import { errorOf, openClient, sendJson, startPlugin, untilClosed } from './helpers.ts'
 
 const SECRET = 'a secret of more than 32 characters'
 const WHOAMI = { $call: 'whoami', ref: '1' }
@@ -92,8 +92,8 @@ async function startWithTokens (t: Teardown, tokens: string[]) {
     await turns()
     return { token: tokens.shift() }
   })
-  const whoami = () => apiOf(client).whoami(undefined, { retry: true })
-  const renew = (token: string) => apiOf(client).renew(token)
+  const whoami = () => client.request({ event: 'whoami' }, { retry: true })
+  const renew = (token: string) => client.request({ event: 'renew', token })
   return { client, proxy, verified, whoami, renew }
 }
 
@@ -131,7 +131,7 @@ void t.test('tokens: a renewal replaces the deadline', async (t) => {
   await whoami()
   const states: object[] = []
   client.subscribe((state) => { states.push(state) })
-  client.send({ $call: 'renew', input: 'ann expired' })
+  client.send({ event: 'renew', token: 'ann expired' })
   await until(() => verified.includes('ann 2'))
   t.match(states[1], { status: 'waiting', code: 3000, reason: 'the token has expired' })
 })
