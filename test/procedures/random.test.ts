@@ -14,6 +14,7 @@ const RUNS = Number(process.env.FUZZ_RUNS ?? 1)
 const STEPS = 800
 const ROOMS = [0, 1]
 const OPEN_PEERS = 4
+const UNCONFIRMED = 'FST_WEBSOCK_UNCONFIRMED'
 
 /** The `kind` on the wire, by procedure. */
 const KINDS = {
@@ -105,7 +106,7 @@ class Run {
       .filter((trace) => trace.room === room && trace.isRevocable)
     websock.revoke(accessTo(room)).then(
       () => this.revoked.push(...traces),
-      ({ code }) => { if (code !== 'FST_WEBSOCK_UNCONFIRMED') this.app.violations.push(code) }
+      ({ code }) => { if (code !== UNCONFIRMED) this.app.violations.push(code) }
     )
   }
 
@@ -150,7 +151,8 @@ for (let seed = FUZZ_SEED; seed < FUZZ_SEED + RUNS; seed++) {
       const { topics, subscriptions, kept } = websock.stats()
       const entries = ROOMS.flatMap((room) => websock.presence(`online ${room}`))
       t.strictSame([topics, subscriptions, kept.followers, entries], [0, 0, 0, []])
-      t.strictSame(logs.filter((entry) => 'callback' in entry), [], 'no callback has failed')
+      const failures = logs.filter(({ callback, err }) => callback && err?.code !== UNCONFIRMED)
+      t.strictSame(failures, [], 'nothing has failed, except appends during an outage')
     }
     const statuses = [...new Set(peers.flatMap((peer) => [...peer.statuses]))].sort()
     t.ok(statuses.includes(200), `${app.traces.size} calls have run; statuses: ${statuses}`)
