@@ -6,7 +6,7 @@ import t from 'tap'
 import type { TerminateReason, WebsocketContext, WebsocketOptions } from '../../src/index.ts'
 import { TEXT_PING } from '../../src/wire/text-ping.ts'
 import { connect, type Client, type Data } from '../helpers/client.ts'
-import { KIB, MIB } from '../helpers/memory.ts'
+import { KIB } from '../helpers/memory.ts'
 import { FUZZ_SEED, pick, randomFrom } from '../helpers/random.ts'
 import { startRoute, type Teardown } from '../helpers/server.ts'
 import { turns, until } from '../helpers/until.ts'
@@ -174,13 +174,12 @@ void t.test('a large compressed message is announced to a client that pings', as
   t.equal(client.received.at(-2)?.length, 100 * KIB)
 })
 
-void t.test('ws.drained() waits for the compression', async (t) => {
+void t.test('ws.drained() does not wait for the thread pool', async (t) => {
   const { open } = await start(t)
   const { ws } = await open()
-  ws.send(textOf('large', 2 * MIB))
-  t.equal(ws.bufferedBytes, 2 * MIB)
-  t.equal(await ws.drained(), true)
-  t.ok(ws.bufferedBytes < 512 * KIB)
+  ws.send([textOf(1), textOf(2), textOf(3)])
+  const started = countCompressions(() => { void ws.drained() })
+  t.equal(started, 3, 'the main thread has compressed the pending messages')
 })
 
 void t.test('a client that does not read is closed at maxBufferedBytes', async (t) => {
@@ -198,23 +197,22 @@ void t.test('a client that does not read is closed at maxBufferedBytes', async (
   t.match(seen.reasons, [{ type: 'error', code: 1013 }])
 })
 
-void t.test('large results wait for each other instead of piling up', async (t) => {
+void t.test('large results do not pile up uncompressed', async (t) => {
   const { seen, open } = await start(t, { maxBufferedBytes: 256 * KIB })
   const { client, ws } = await open()
   const results = Array.from({ length: 5 }, (_none, n) => textOf(n, 300 * KIB))
   for (const text of results) ws.post([text])
   t.equal(await findWrong(client, results), -1)
-  t.strictSame(seen.bufferedAtResults, [0, 0, 0, 0, 0])
+  t.ok(Math.max(...seen.bufferedAtResults) < 8 * KIB, 'only compressed bytes were buffered')
 })
 
 void t.test('a disconnect during the compression affects no other client', async (t) => {
   const { seen, open } = await start(t)
   const [leaving, staying] = [await open(), await open()]
   leaving.ws.send([textOf(1), textOf(2), textOf(3)])
-  const drained = leaving.ws.drained()
   staying.ws.send(textOf('staying'))
   leaving.socket.destroy()
-  t.equal(await drained, false)
   t.equal(await findWrong(staying.client, [textOf('staying')]), -1)
+  await until(() => seen.reasons.length > 0)
   t.match(seen.reasons, [{ type: 'remote', code: 1006 }])
 })

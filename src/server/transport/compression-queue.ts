@@ -25,13 +25,12 @@ interface Entry {
  * holds those messages and every write that follows one of them.
  */
 export class CompressionQueue {
-  /** The size of everything that is held, before compression. */
-  bytes = 0
   /** The size plus overhead of the writes that are held only because they follow a message. */
   followingCost = 0
   readonly #pool: DeflatePool
   readonly #onCompressed: () => void
   #entries: Entry[] = []
+  #bytes = 0
 
   /** `onCompressed` is called when the pool has finished a message, so `takeReady` is due. */
   constructor (pool: DeflatePool, onCompressed: () => void) {
@@ -40,8 +39,8 @@ export class CompressionQueue {
   }
 
   get isEmpty (): boolean { return this.#entries.length === 0 }
-  /** `bytes` plus the overhead of each entry. */
-  get cost (): number { return this.bytes + this.#entries.length * QUEUED_OVERHEAD_BYTES }
+  /** The size of everything that is held, before compression, plus the overhead of each entry. */
+  get cost (): number { return this.#bytes + this.#entries.length * QUEUED_OVERHEAD_BYTES }
 
   /** Starts compressing a message of `size` bytes. The caller may reuse its buffer. */
   addMessage ({ opcode, data }: OutgoingFrame, size: number, windowBits: number): void {
@@ -54,7 +53,7 @@ export class CompressionQueue {
     }
     entry.message = { firstByte: FIRST_BYTES[opcode], job }
     this.#entries.push(entry)
-    this.bytes += size
+    this.#bytes += size
     this.#pool.add(job)
   }
 
@@ -62,7 +61,7 @@ export class CompressionQueue {
   addWrite (bytes: Uint8Array): void {
     const ready = { bytes: copyUnpooled(bytes), isMessage: false }
     this.#entries.push({ size: bytes.length, ready })
-    this.bytes += bytes.length
+    this.#bytes += bytes.length
     this.followingCost += bytes.length + QUEUED_OVERHEAD_BYTES
   }
 
@@ -72,7 +71,7 @@ export class CompressionQueue {
     for (const { ready, size } of this.#entries) {
       if (ready === undefined) break
       writes.push(ready)
-      this.bytes -= size
+      this.#bytes -= size
       if (!ready.isMessage) this.followingCost -= size + QUEUED_OVERHEAD_BYTES
     }
     this.#entries.splice(0, writes.length)

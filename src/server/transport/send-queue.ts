@@ -38,8 +38,8 @@ type WriteCallback = (error?: Error | null) => void
  * remainder joins the backlog if there was room for its first message. And while a result is in the
  * backlog, up to `maxBufferedBytes` of other messages may queue behind it.
  *
- * Messages that are being compressed in the thread pool count as buffered, with their original
- * size. They never make the policy reject a message: they are first compressed on the main thread.
+ * The limits apply to compressed sizes. A message may wait for the thread pool only while its
+ * original size fits as well, so that nothing is ever delayed or rejected because of the pool.
  *
  * No method retains a caller's buffer after it returns.
  */
@@ -87,11 +87,14 @@ export class SendQueue implements BatchWriter, TickTask {
   /** True if a broadcast was lost, so that the connection closes at the end of this tick. */
   get hasOverflowed (): boolean { return this.#hasOverflowed }
 
-  /** The bytes that were accepted but not yet passed to the operating system. */
+  /**
+   * The bytes that were accepted but not yet passed to the operating system. To know their number,
+   * this compresses the messages that are waiting for the thread pool.
+   */
   get bufferedBytes (): number {
+    this.#compressNow()
     return this.socket.writableLength + this.#owner.io.batcher.lengthOf(this) +
-      (this.#broadcasts?.length ?? 0) + (this.#backlog?.bytes ?? 0) +
-      (this.#compression?.bytes ?? 0)
+      (this.#broadcasts?.length ?? 0) + (this.#backlog?.bytes ?? 0)
   }
 
   /** The bytes that have left the socket so far. */
@@ -119,15 +122,14 @@ export class SendQueue implements BatchWriter, TickTask {
    */
   sendResult (frames: OutgoingFrame | readonly OutgoingFrame[]): void {
     const { slowPeer, maxBufferedBytes } = this.#owner.limits
-    const mayDrop =
-      slowPeer === 'drop' && (!this.#makeRoom() || sizeOf(frames) <= maxBufferedBytes)
+    const mayDrop = slowPeer === 'drop' && (!this.#hasRoom() || sizeOf(frames) <= maxBufferedBytes)
     if (!Array.isArray(frames)) return this.#sendResultFrame(frames as OutgoingFrame, mayDrop)
     for (const frame of frames as readonly OutgoingFrame[]) this.#sendResultFrame(frame, mayDrop)
   }
 
   #sendResultFrame (frame: OutgoingFrame, mayDrop: boolean): void {
     if (!this.#open) return
-    if (mayDrop && !this.#makeRoom()) return this.drop(1)
+    if (mayDrop && !this.#hasRoom()) return this.drop(1)
     if (this.#backlog !== undefined) return this.#enqueue(withOwnBytes(frame))
     this.#addMessage(frame)
     if (mayDrop || this.#owner.limits.slowPeer === 'wait') return
@@ -143,9 +145,6 @@ export class SendQueue implements BatchWriter, TickTask {
   #startStallTimeout (): void {
     const { loop } = this.#owner.io
     this.#stallTimeout = new ProgressTimeout(this, loop, SLOW_PEER_MS, Infinity, () => {
-      // The peer has read everything, and is waiting for us.
-      const isPeerWaiting = this.#compression !== undefined && this.socket.writableLength === 0
-      if (isPeerWaiting) return this.#startStallTimeout()
       this.#clearBacklog()
       this.#owner.closeSlowPeer(this.bufferedBytes)
     })
@@ -166,7 +165,6 @@ export class SendQueue implements BatchWriter, TickTask {
   }
 
   #sendNow (frame: OutgoingFrame): boolean {
-    if (this.#compression !== undefined && !this.#backlogHasRoom()) this.#makeRoom()
     if (!this.#open) return false
     if (this.#hasRoom()) this.#addMessage(frame)
     else if (this.#backlogHasRoom()) this.#enqueue(new PreparedMessage(frame).frame(this.deflate))
@@ -179,7 +177,6 @@ export class SendQueue implements BatchWriter, TickTask {
    * reaches all subscribers before anything else happens.
    */
   broadcast (message: PreparedMessage): void {
-    if (this.#compression !== undefined && !this.#backlogHasRoom()) this.#makeRoom()
     if (!this.#open) return
     if (this.#hasRoom()) this.#addPrepared(message.frame(this.deflate))
     else if (this.#backlogHasRoom()) this.#enqueue(message.frame(this.deflate))
@@ -192,7 +189,9 @@ export class SendQueue implements BatchWriter, TickTask {
   }
 
   /** Whether the buffer is at most half full. Otherwise a sender that can wait awaits `drained`. */
-  get isReady (): boolean { return this.#open && this.#backlog === undefined && this.#isHalfEmpty }
+  get isReady (): boolean {
+    return this.#open && this.#backlog === undefined && this.#isHalfEmpty()
+  }
 
   /** Sends a message only if the queue is ready. Returns whether it did. */
   offer (message: PreparedMessage): boolean {
@@ -202,17 +201,6 @@ export class SendQueue implements BatchWriter, TickTask {
   }
 
   #hasRoom (): boolean { return this.#backlog === undefined && !this.#checkOverLimit() }
-
-  /** Like `#hasRoom`, but first catches up with compression if that may be what fills the queue. */
-  #makeRoom (): boolean {
-    if (this.#hasRoom()) return true
-    if (this.#compression === undefined) return false
-    do {
-      this.#compressNow()
-      if (this.#isHalfEmpty) this.#sendBacklog(false)
-    } while (this.#compression !== undefined || (this.#backlog !== undefined && this.#isHalfEmpty))
-    return this.#hasRoom()
-  }
 
   /**
    * Under `wait`, any message may join the backlog. Otherwise it can only queue behind a result.
@@ -352,7 +340,7 @@ export class SendQueue implements BatchWriter, TickTask {
   async drained (): Promise<boolean> {
     if (!this.#open) return false
     this.flush()
-    if (this.#backlog === undefined && this.#isHalfEmpty) {
+    if (this.#backlog === undefined && this.#isHalfEmpty()) {
       // Yield now and then, or a loop that sends to a fast client would starve the event loop.
       await this.#owner.io.loop.yieldIfDue()
       return this.#open
@@ -363,29 +351,36 @@ export class SendQueue implements BatchWriter, TickTask {
     })
   }
 
-  /** The buffered bytes except for the backlog, plus the overhead per write. */
+  /**
+   * The buffered bytes except for the backlog, plus the overhead per write. It is an upper bound
+   * while messages are waiting for the thread pool.
+   */
   get #bufferedCost (): number {
     return this.socket.writableLength + this.#owner.io.batcher.lengthOf(this) +
       (this.#broadcasts?.length ?? 0) + this.#pendingWrites * QUEUED_OVERHEAD_BYTES +
       (this.#compression?.cost ?? 0)
   }
 
-  get #isHalfEmpty (): boolean {
-    return this.#bufferedCost * 2 <= this.#owner.limits.maxBufferedBytes
+  #isHalfEmpty (): boolean { return this.#buffersAtMost(this.#owner.limits.maxBufferedBytes / 2) }
+
+  /** Compresses the pending messages if the answer depends on their compressed size. */
+  #buffersAtMost (bytes: number): boolean {
+    if (this.#compression !== undefined && this.#bufferedCost > bytes) this.#compressNow()
+    return this.#bufferedCost <= bytes
   }
 
   /**
-   * Returns true if more than `maxBufferedBytes` are in the socket or being compressed. May flush
-   * to find out, and notifies the owner when the peer becomes slow.
+   * Returns true if the socket buffers more than `maxBufferedBytes`. May flush to find out, and
+   * notifies the owner when the peer becomes slow.
    */
   #checkOverLimit (): boolean {
     const { maxBufferedBytes } = this.#owner.limits
-    if (this.#bufferedCost <= maxBufferedBytes) return false
+    if (this.#buffersAtMost(maxBufferedBytes)) return false
     // Batched bytes do not show that the peer is slow, so flush and measure again. Only a
     // `net.Socket` is flushed, because writing to another stream may run application code.
     if (this.socket instanceof Socket) this.flush()
     const cost = this.socket.writableLength + this.#pendingWrites * QUEUED_OVERHEAD_BYTES
-    if (cost <= maxBufferedBytes) return cost + (this.#compression?.cost ?? 0) > maxBufferedBytes
+    if (cost <= maxBufferedBytes) return false
     if (this.socket instanceof Tunnel && cost <= maxBufferedBytes + TUNNEL_BUFFER_BYTES) {
       return false
     }
@@ -431,8 +426,7 @@ export class SendQueue implements BatchWriter, TickTask {
     const size = deflate === undefined ? 0 : Buffer.byteLength(data)
     if (deflate === undefined || size < deflate.threshold) {
       this.#addPayload(FIRST_BYTES[opcode], data)
-    } else if (this.socket instanceof Socket && this.#owner.io.deflatePool.admits(size)) {
-      // Other streams are left out, because a write to one may run application code.
+    } else if (this.#mayCompressLater(size)) {
       this.#compressLater(frame, size, deflate)
     } else {
       this.#addPayload(FIRST_BYTES[opcode] | RSV1, deflateMessage(data, deflate.windowBits))
@@ -444,13 +438,19 @@ export class SendQueue implements BatchWriter, TickTask {
     this.#addFrame(firstByte, payload)
   }
 
+  #mayCompressLater (size: number): boolean {
+    // Other streams are left out, because a write to one may run application code.
+    if (!(this.socket instanceof Socket) || this.#backlog !== undefined) return false
+    const { limits: { maxBufferedBytes }, io: { deflatePool } } = this.#owner
+    const cost = this.#bufferedCost + size + QUEUED_OVERHEAD_BYTES
+    return cost <= maxBufferedBytes && deflatePool.admits(size)
+  }
+
   #compressLater (frame: OutgoingFrame, size: number, { windowBits }: Deflate): void {
     this.flush()
     if (!this.#open) return
-    this.#compression ??= new CompressionQueue(this.#owner.io.deflatePool, () => {
-      this.#writeCompressed()
-      this.#resume()
-    })
+    const { deflatePool } = this.#owner.io
+    this.#compression ??= new CompressionQueue(deflatePool, () => this.#writeCompressed())
     this.#compression.addMessage(frame, size, windowBits)
   }
 
@@ -459,7 +459,6 @@ export class SendQueue implements BatchWriter, TickTask {
     if (this.#compression === undefined) return
     this.#compression.compressNow()
     this.#writeCompressed()
-    this.#watchPendingWrites()
   }
 
   #writeCompressed (): void {
@@ -535,20 +534,18 @@ export class SendQueue implements BatchWriter, TickTask {
 
   /** Ensures that `#resume` is called when the buffered bytes have been sent. */
   #watchPendingWrites (): void {
-    // The end of the compression calls `#resume`. An empty write would only spin until then.
-    if (this.#compression !== undefined) return
     // The first write to an idle socket has no callback, so queue an empty write that has one.
     if (this.#pendingWrites === 0) this.socket.write('', this.#trackWrite(true))
   }
 
-  /** Continues with the backlog and resolves `drained` after a write or a compression. */
+  /** Continues with the backlog and resolves `drained` after a write. */
   #resume (): void {
     const isAwaited =
       this.#backlog !== undefined || this.#drainWaiters !== undefined || this.#isReportedSlow
     if (!this.#open || !isAwaited) return
-    if (this.#isHalfEmpty) this.#sendBacklog(false)
+    if (this.#isHalfEmpty()) this.#sendBacklog(false)
     this.flush()
-    if (this.#backlog !== undefined || !this.#isHalfEmpty) return this.#watchPendingWrites()
+    if (this.#backlog !== undefined || !this.#isHalfEmpty()) return this.#watchPendingWrites()
     this.#reportCaughtUp()
     this.#resolveDrainWaiters(true)
   }
