@@ -1,31 +1,120 @@
 import { isDeepStrictEqual } from 'node:util'
-import { isPlainObject } from '../foreign-value.ts'
+import { isAnyArrayBuffer, isDate, isMap, isSet } from 'node:util/types'
+import { isPlainObject, toJson } from '../foreign-value.ts'
 
 /*
  * An info does not say whether it was published in its schema's input form or its output form.
- * These functions compare an info before and after the schema's transforms, to find out whether it
- * needed them. A transform such as `cents / 100` leaves no evidence either way.
+ * These functions try the schema's transforms on a copy, to find out whether the info needs them.
+ * A transform such as `cents / 100` leaves no evidence either way.
+ *
+ * Compatibility (0.5.0): an info that may be an output counts as one, because a second transform
+ * would corrupt it silently.
  */
 
+/** Applies a schema with its transforms. Returns undefined, or throws, if that is not possible. */
+export type Parse = (value: unknown) => { readonly value: unknown } | undefined
+
 type Predicate = (before: unknown, after: unknown) => boolean
+
+/**
+ * Decides about an info that matches both sides of its schema. That is common, because the output
+ * side of a one-way transform accepts anything. `output` is the result of that side.
+ */
+export function isInputForm (info: unknown, output: unknown, parse: Parse): boolean {
+  const after = attempt(parse, info)?.value
+  if (after === undefined) return false
+  const before = attempt((value) => ({ value }), output)?.value
+  if (isDeepStrictEqual(before, after)) return true
+  const hasEvidence = isOnlyNormalized(before, after) || hasAddedValue(before, after) ||
+    hasConvertedValue(before, after, parse)
+  if (!hasEvidence) return false
+  const repeated = attempt(parse, after)
+  // The schema rejects its own result as an input, but has accepted the info.
+  if (repeated === undefined) return true
+  // Otherwise the transforms must be harmless to an output: they lose nothing, and can be repeated.
+  return !hasLostValue(before, after) && isDeepStrictEqual(repeated.value, after)
+}
+
+/** Whether the transforms change the type of a value, so that their result is no valid input. */
+export function isConvertedInput (info: unknown, parse: Parse): boolean {
+  const after = attempt(parse, info)?.value
+  return after !== undefined && hasConvertedValue(info, after, parse) &&
+    attempt(parse, after) === undefined
+}
+
+/** Parses a copy, because a transform may modify its argument. Returns the result as received. */
+function attempt (parse: Parse, value: unknown): ReturnType<Parse> {
+  try {
+    const parsed = parse(copyAsReceived(value))
+    return parsed && { value: copyAsReceived(parsed.value) }
+  } catch {
+    // A transform may throw for its own output, and a result with a cycle cannot be copied.
+    return undefined
+  }
+}
+
+/**
+ * Returns what another node would receive for a value. A `URL` arrives as a string, so a string
+ * that a transform turns into a `URL` may well have been published as one.
+ */
+function copyAsReceived (value: unknown): unknown {
+  if (isAbsent(value) || isAnyArrayBuffer(value) || ArrayBuffer.isView(value)) return value
+  if (isDate(value)) return new Date(value)
+  if (isMap(value)) return new Map(copyAsReceived([...value]) as Array<[unknown, unknown]>)
+  if (isSet(value)) return new Set([...value].map(copyAsReceived))
+  const json = toJson(value)
+  if (!Object.is(json, value)) return copyAsReceived(json)
+  if (typeof value !== 'object') return value
+  if (Array.isArray(value)) return value.map(copyAsReceived)
+  return mapFields(value, copyAsReceived)
+}
 
 /**
  * Whether a value has changed its type, for example from a string to a `Date`. Null and undefined
  * prove nothing: a transform that looks up a key returns them for its own output, too.
  */
-export function hasConvertedValue (before: unknown, after: unknown): boolean {
-  return somePair(before, after, (from, to) =>
-    !isAbsent(from) && !isAbsent(to) && typeOf(from) !== typeOf(to))
+function hasConvertedValue (before: unknown, after: unknown, parse: Parse): boolean {
+  const isConverted: Predicate = (from, to) =>
+    !isAbsent(from) && !isAbsent(to) && typeOf(from) !== typeOf(to)
+  if (!somePair(before, after, isConverted)) return false
+  // `JSON.parse` turns '1' into 1, but also '"1"' into '1', so that string may be an output.
+  const quoted = quoteParsedStrings(before, after)
+  if (isDeepStrictEqual(quoted, before)) return true
+  return somePair(before, attempt(parse, quoted)?.value ?? after, isConverted)
 }
 
-export function hasAddedValue (before: unknown, after: unknown): boolean {
+/** Copies `before`, replacing each string that is the JSON of its counterpart with its own JSON. */
+function quoteParsedStrings (before: unknown, after: unknown): unknown {
+  if (typeof before === 'string') return isJsonOf(before, after) ? JSON.stringify(before) : before
+  if (Array.isArray(before) && Array.isArray(after)) {
+    return before.map((item, index) => quoteParsedStrings(item, after[index]))
+  }
+  if (!isPlainObject(before) || !isPlainObject(after)) return before
+  return mapFields(before, (field, key) => quoteParsedStrings(field, after[key]))
+}
+
+function isJsonOf (text: string, value: unknown): boolean {
+  if (text === value || isDate(value)) return false
+  try {
+    return isDeepStrictEqual(JSON.parse(text), value)
+  } catch {
+    return false
+  }
+}
+
+function hasAddedValue (before: unknown, after: unknown): boolean {
   return somePair(before, after, (from, to) => isAbsent(from) && !isAbsent(to))
 }
 
-export function hasRemovedField (before: unknown, after: unknown): boolean {
-  return somePair(before, after, (from, to) =>
-    isPlainObject(from) && isPlainObject(to) &&
-    Object.keys(from).some((key) => !Object.hasOwn(to, key)))
+/** Whether a field was removed, or a value replaced by null or by another of the same type. */
+function hasLostValue (before: unknown, after: unknown): boolean {
+  return somePair(before, after, (from, to) => {
+    if (isPlainObject(from) && isPlainObject(to)) {
+      return Object.keys(from).some((key) => !Object.hasOwn(to, key))
+    }
+    if (isAbsent(from)) return false
+    return isAbsent(to) || (typeOf(from) === typeOf(to) && !isNormalized(from, to))
+  })
 }
 
 /** Whether a value was replaced by another of the same type. */
@@ -34,11 +123,13 @@ export function hasReplacedValue (before: unknown, after: unknown): boolean {
 }
 
 /** Whether every remaining value is unchanged, apart from trimming and the case of letters. */
-export function isOnlyNormalized (before: unknown, after: unknown): boolean {
-  return !somePair(before, after, (from, to) => {
-    if (typeof from !== 'string' || typeof to !== 'string') return isChanged(from, to)
-    return ![from, from.trim()].some((text) => text.toLowerCase() === to.toLowerCase())
-  })
+function isOnlyNormalized (before: unknown, after: unknown): boolean {
+  return !somePair(before, after, (from, to) => !isNormalized(from, to))
+}
+
+function isNormalized (from: unknown, to: unknown): boolean {
+  if (typeof from !== 'string' || typeof to !== 'string') return !isChanged(from, to)
+  return [from, from.trim()].some((text) => text.toLowerCase() === to.toLowerCase())
 }
 
 /** Tests each value in `after`, including `after` itself, with its counterpart in `before`. */
@@ -60,10 +151,16 @@ function isChanged (from: unknown, to: unknown): boolean {
   return !isDeepStrictEqual(from, to)
 }
 
-function isAbsent (value: unknown): boolean { return value === undefined || value === null }
+function mapFields (source: object, convert: (field: unknown, key: string) => unknown): object {
+  const entries = Object.entries(source).map(([key, field]) => [key, convert(field, key)] as const)
+  return Object.fromEntries(entries)
+}
 
-/** Unlike `typeof`, this tells null, arrays, dates and other classes apart. */
-function typeOf (value: unknown): unknown {
-  if (isAbsent(value)) return value
-  return isPlainObject(value) ? Object.prototype : Object.getPrototypeOf(value)
+function isAbsent (value: unknown): value is null | undefined {
+  return value === undefined || value === null
+}
+
+/** Unlike `typeof`, this tells null, arrays, dates, maps and sets apart. */
+function typeOf (value: unknown): string {
+  return Object.prototype.toString.call(value)
 }

@@ -1,10 +1,8 @@
 import { isDeepStrictEqual } from 'node:util'
 import { buildCheck, Mismatch, type Check } from './check.ts'
 import type { MessageCompilers } from './compilers.ts'
-import {
-  hasAddedValue, hasConvertedValue, hasRemovedField, hasReplacedValue, isOnlyNormalized
-} from './info-form.ts'
-import { isZodSchema, toOutputSchema } from './zod.ts'
+import { hasReplacedValue, isConvertedInput, isInputForm, type Parse } from './info-form.ts'
+import { buildZodTrial, isZodSchema, toOutputSchema } from './zod.ts'
 
 /**
  * Builds the function that validates an info from another node. It returns the info to deliver, or
@@ -38,23 +36,13 @@ function buildZodCheck (schema: object, compilers: MessageCompilers): Check {
   const checkOutput = buildCheck(outputSchema, compilers)
   if (outputSchema === schema) return checkOutput
   const checkInput = buildCheck(schema, compilers)
+  const tryParse = buildZodTrial(schema)
   return (info) => {
     const output = checkOutput(info)
+    if (!(output instanceof Mismatch) && !isInputForm(info, output, tryParse)) return output
     const decoded = checkInput(info)
-    if (decoded instanceof Mismatch) return output
-    return output instanceof Mismatch || isInputForm(output, decoded, checkInput) ? decoded : output
+    return decoded instanceof Mismatch ? output : decoded
   }
-}
-
-/**
- * Decides about an info that matches both sides of its schema. That is common, because the output
- * side of a one-way transform accepts anything. Without evidence, the info counts as an output.
- */
-function isInputForm (output: unknown, decoded: unknown, checkInput: Check): boolean {
-  if (hasConvertedValue(output, decoded) || hasAddedValue(output, decoded)) return true
-  if (!isOnlyNormalized(output, decoded)) return false
-  // A field that the input requires and the transform removes cannot be part of an output.
-  return !hasRemovedField(output, decoded) || checkInput(decoded) instanceof Mismatch
 }
 
 /**
@@ -62,16 +50,19 @@ function isInputForm (output: unknown, decoded: unknown, checkInput: Check): boo
  *
  * Trimming, stripping and fallbacks are safe to repeat: parsing their result changes nothing more.
  * A transform such as `cents / 100` changes it again, so such an info is delivered as published,
- * unless another value has changed its type, which shows that the info was in its input form.
+ * unless another value has changed its type, and so shows that the info was in its input form.
  *
  * Compatibility (0.4.0): programs rely on the defaults, coercion and stripping of the parsed info.
  */
 function skipTransforms (check: Check): Check {
+  const tryParse: Parse = (value) => {
+    const parsed = check(value)
+    return parsed instanceof Mismatch ? undefined : { value: parsed }
+  }
   return (info) => {
     const parsed = check(info)
     if (parsed instanceof Mismatch || !hasReplacedValue(info, parsed)) return parsed
-    if (hasConvertedValue(info, parsed)) return parsed
     const isSafeToRepeat = isDeepStrictEqual(check(parsed), parsed)
-    return isSafeToRepeat ? parsed : info
+    return isSafeToRepeat || isConvertedInput(info, tryParse) ? parsed : info
   }
 }

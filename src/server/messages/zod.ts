@@ -1,3 +1,5 @@
+import { isAsyncFunction } from 'node:util/types'
+import { ignoreRejection, isThenable } from '../foreign-value.ts'
 import { getOrAdd } from '../maps.ts'
 
 /*
@@ -87,6 +89,21 @@ function alwaysForward (schema: ZodSchema): ZodSchema {
     schema._zod.run(payload, { ...context, direction: 'forward' })
   const internals: unknown = Object.create(schema._zod, { run: { value: run } })
   return Object.create(schema, { _zod: { value: internals } }) as ZodSchema
+}
+
+/**
+ * Builds a function that parses a value which may not be an input. It returns undefined if the
+ * value does not match, or if the schema is asynchronous. It throws what a transform throws.
+ */
+export function buildZodTrial (schema: object): (value: unknown) => { value: unknown } | undefined {
+  if (contains(schema, (def) => isAsyncFunction(def.transform))) return () => undefined
+  return (value) => {
+    // Without `async`, zod abandons the promise of a transform, whose rejection ends the process.
+    const result = (schema as ZodSchema)._zod.run({ value, issues: [] }, { async: true })
+    if (!isThenable(result)) return result.issues.length === 0 ? result : undefined
+    ignoreRejection(result)
+    return undefined
+  }
 }
 
 /**
