@@ -53,6 +53,8 @@ export class DeferredSends {
   #isInTask = false
   #hasTaskMessages = false
   #hasTaskBroadcasts = false
+  /** Whether the callback's own broadcasts or questions are buffered behind a task's messages. */
+  #hasOwnMessages = false
 
   constructor (connection: DeferredSendsOwner) {
     this.#connection = connection
@@ -110,6 +112,9 @@ export class DeferredSends {
 
   /** Forgets the broadcasts of a topic that the client must not receive after all. */
   discard (topic: string): void {
+    // Compatibility (0.5.0): a callback may broadcast a last message and then unsubscribe.
+    const isDue = (each: Deferred): boolean => each.topic === topic && each.order !== 'newTopic'
+    if (this.#hasOwnMessages && this.#deferred.some(isDue)) this.flushTaskMessages()
     for (const deferred of this.#deferred) {
       if (deferred.topic === topic) this.bytes -= deferred.bytes
     }
@@ -149,9 +154,10 @@ export class DeferredSends {
     this.#deferred.push(deferred)
     this.bytes += deferred.bytes
     if (deferred.order === 'afterResult') this.#hasTaskMessages = true
+    if (deferred.order !== 'newTopic' && !this.#isInTask) this.#hasOwnMessages = true
   }
 
-  /** Sends what must precede the callback's result. Called when the callback has returned it. */
+  /** Sends what must precede the callback's result. Without one, call order applies. */
   sendBeforeResult (): void {
     if (this.#hasTaskMessages) this.#flush(({ order }) => order === 'beforeResult')
   }
@@ -172,6 +178,7 @@ export class DeferredSends {
     this.#isInTask = false
     this.#hasTaskMessages = false
     this.#hasTaskBroadcasts = false
+    this.#hasOwnMessages = false
     this.#flush(({ order }) => order !== 'newTopic')
   }
 
