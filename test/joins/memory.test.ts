@@ -1,0 +1,65 @@
+import { once } from 'node:events'
+import t, { type Test } from 'tap'
+import { WebSocket } from 'ws'
+import { typed } from '../../src/index.ts'
+import { retainedBy } from '../helpers/memory.ts'
+import { procedure, start } from '../procedures/server.ts'
+
+const ROUNDS = 3
+const CLIENTS = 300
+const JOINS_PER_CLIENT = 5
+const CLIENTS_PER_ROOM = 10
+
+type BuildJoin = (room: string) => object
+
+/** Returns the heap per join of a plain topic, with what its connection and its room need. */
+async function measureJoins (t: Test, buildJoin: BuildJoin): Promise<number> {
+  const watch = procedure.join({
+    input: typed(), message: typed(), handler: (room, call) => call.subscribe(room)
+  })
+  const event = {
+    watch ({ room }: { room: string }, _state: unknown, ws: any) {
+      ws.subscribe(room)
+      return ws.reply()
+    }
+  }
+  const { server, websock } = await start(t, { watch }, {
+    schemas: { receive: typed(), send: typed(), joins: { watch: typed() } },
+    handler: { on: { event } }
+  })
+  // Unlike the usual test client, a bare socket retains nothing of what it receives.
+  const connectAll = () => Promise.all(Array.from({ length: CLIENTS }, async () => {
+    const socket = new WebSocket(server.url('/'))
+    await once(socket, 'open')
+    return socket
+  }))
+
+  // The earlier rounds compile the code. The minimum also excludes the growth of shared tables.
+  const measured: number[] = []
+  for (let round = 0; round < ROUNDS; round++) {
+    const sockets = await connectAll()
+    measured.push(await retainedBy(() => joinRooms(sockets, round, buildJoin)))
+  }
+  t.equal(websock.stats().subscriptions, ROUNDS * CLIENTS * JOINS_PER_CLIENT)
+  return Math.round(Math.min(...measured) / CLIENTS / JOINS_PER_CLIENT)
+}
+
+async function joinRooms (sockets: WebSocket[], round: number, buildJoin: BuildJoin): Promise<void> {
+  await Promise.all(sockets.map(async (socket, number) => {
+    const group = Math.floor(number / CLIENTS_PER_ROOM)
+    for (let ref = 0; ref < JOINS_PER_CLIENT; ref++) {
+      socket.send(JSON.stringify({ ...buildJoin(`${round} ${group} ${ref}`), ref: String(ref) }))
+      await once(socket, 'message')
+    }
+  }))
+}
+
+void t.test('one of `joins` needs at most 700 bytes', async (t) => {
+  const bytes = await measureJoins(t, (room) => ({ event: 'watch', room }))
+  t.ok(bytes <= 700, `${bytes} bytes`)
+})
+
+void t.test('the join of a procedure needs at most 1,200 bytes', async (t) => {
+  const bytes = await measureJoins(t, (input) => ({ $call: 'watch', kind: 'join', input }))
+  t.ok(bytes <= 1_200, `${bytes} bytes`)
+})
