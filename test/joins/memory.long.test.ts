@@ -27,21 +27,24 @@ async function measureJoins (t: Test, buildJoin: BuildJoin): Promise<number> {
     schemas: { receive: typed(), send: typed(), joins: { watch: typed() } },
     handler: { on: { event } }
   })
+  const opened: WebSocket[] = []
+  t.teardown(() => { for (const socket of opened) socket.terminate() })
   // Unlike the usual test client, a bare socket retains nothing of what it receives.
   const connectAll = () => Promise.all(Array.from({ length: CLIENTS }, async () => {
     const socket = new WebSocket(server.url('/'))
     await once(socket, 'open')
+    opened.push(socket)
     return socket
   }))
 
-  // The earlier rounds compile the code. The minimum also excludes the growth of shared tables.
-  const measured: number[] = []
+  // Only the last round counts. The others compile code, and free the previous test's garbage.
+  let bytes = 0
   for (let round = 0; round < ROUNDS; round++) {
     const sockets = await connectAll()
-    measured.push(await retainedBy(() => joinRooms(sockets, round, buildJoin)))
+    bytes = await retainedBy(() => joinRooms(sockets, round, buildJoin))
   }
   t.equal(websock.stats().subscriptions, ROUNDS * CLIENTS * JOINS_PER_CLIENT)
-  return Math.round(Math.min(...measured) / CLIENTS / JOINS_PER_CLIENT)
+  return Math.round(bytes / CLIENTS / JOINS_PER_CLIENT)
 }
 
 async function joinRooms (sockets: WebSocket[], round: number, buildJoin: BuildJoin): Promise<void> {
@@ -56,10 +59,10 @@ async function joinRooms (sockets: WebSocket[], round: number, buildJoin: BuildJ
 
 void t.test('one of `joins` needs at most 700 bytes', async (t) => {
   const bytes = await measureJoins(t, (room) => ({ event: 'watch', room }))
-  t.ok(bytes <= 700, `${bytes} bytes`)
+  t.ok(bytes > 0 && bytes <= 700, `${bytes} bytes`)
 })
 
 void t.test('the join of a procedure needs at most 1,200 bytes', async (t) => {
   const bytes = await measureJoins(t, (input) => ({ $call: 'watch', kind: 'join', input }))
-  t.ok(bytes <= 1_200, `${bytes} bytes`)
+  t.ok(bytes > 0 && bytes <= 1_200, `${bytes} bytes`)
 })
