@@ -5,7 +5,7 @@ const { promisify } = require('node:util')
 const { commandExists } = require('./command-exists')
 
 const READY_TIMEOUT_MS = 20_000
-const ANSWER_TIMEOUT_MS = 120_000
+const ANSWER_TIMEOUT_MS = 300_000
 const PIN_ATTEMPTS = 5
 const THROTTLE_PERIOD_MS = 100
 
