@@ -12,7 +12,7 @@ const TABLES = [
   { name: 'rejoin, throttled', cpuShare: 0.25, cpu: 'a quarter of a core' }
 ]
 
-/** A deployment: all clients reconnect to a new node, and rejoin rooms with history and presence. */
+/** A deployment: clients reconnect to a new node, and rejoin rooms with history and presence. */
 module.exports = {
   name: 'rejoin',
   groups: [],

@@ -56,7 +56,7 @@ export class BrokerTimeout {
   }
 }
 
-/** Settles like the promise, or rejects with the result of `createError` after a `BrokerTimeout`. */
+/** Settles like the promise, or rejects with `createError()` after a `BrokerTimeout`. */
 export function withBrokerTimeout<T> (
   backlog: Backlog, deadline: () => number, promise: Promise<T>, createError: () => Error
 ): Promise<T> {

@@ -47,7 +47,7 @@ async function measureJoins (t: Test, buildJoin: BuildJoin): Promise<number> {
   return Math.round(bytes / CLIENTS / JOINS_PER_CLIENT)
 }
 
-async function joinRooms (sockets: WebSocket[], round: number, buildJoin: BuildJoin): Promise<void> {
+async function joinRooms (sockets: WebSocket[], round: number, buildJoin: BuildJoin) {
   await Promise.all(sockets.map(async (socket, number) => {
     const group = Math.floor(number / CLIENTS_PER_ROOM)
     for (let ref = 0; ref < JOINS_PER_CLIENT; ref++) {
