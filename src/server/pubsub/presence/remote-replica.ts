@@ -58,6 +58,11 @@ export class RemoteReplica extends Replica {
     return size === undefined || bytes === undefined ? Infinity : costOf(bytes, size)
   }
 
+  /** The size of that node's snapshot. Before its first heartbeat, the largest is assumed. */
+  get snapshotBytes (): number {
+    return this.lastBeat === undefined ? MAX_NODE_BYTES : this.lastBeat.bytes ?? 0
+  }
+
   receiveBeat (beat: Beat): void {
     this.lastBeat = beat
     // A node's version never decreases, so another node must now be using this name.
