@@ -4,7 +4,7 @@ import { TEXT_PING } from '../../src/wire/text-ping.ts'
 import { KIB } from '../helpers/memory.ts'
 import { echo } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
-import { startPolling, TYPE } from './helpers.ts'
+import { dial, startPolling, TYPE } from './helpers.ts'
 import { Proxy } from './proxy.ts'
 
 interface Observed {
@@ -147,4 +147,32 @@ void t.test('repeats a request for as long as the server responds with 429', asy
   socket.send('one')
   await until(() => received.length > 0)
   t.strictSame(received, ['one'])
+})
+
+void t.test('a loop that keeps up survives a response with many small messages', async (t) => {
+  const numbers = [...Array(3000).keys()]
+  const { app, url } = await startPolling(t, { init: (_args, ws) => { ws.subscribe('all') } })
+  const { client, opened } = dial(t, url('/'))
+  await opened()
+  for (const number of numbers) app.websock.broadcast('all', String(number))
+  const received: unknown[] = []
+  for await (const message of client) {
+    if (received.push(message) === numbers.length) break
+  }
+  t.equal(received.join(), numbers.join())
+})
+
+void t.test('promises settle between two messages, as with a WebSocket', async (t) => {
+  const { url } = await startPolling(t)
+  const { socket } = await open(t, url('/'))
+  const events: string[] = []
+  socket.onmessage = async ({ data }) => {
+    events.push(`received ${data}`)
+    for (let step = 0; step < 10; step++) await Promise.resolve()
+    events.push(`handled ${data}`)
+  }
+  socket.send('one')
+  socket.send('two')
+  await until(() => events.length === 4)
+  t.strictSame(events, ['received one', 'handled one', 'received two', 'handled two'])
 })

@@ -1,17 +1,19 @@
+import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
 import t, { type Test } from 'tap'
 import { WebSocket } from 'ws'
+import type { UrlFunction } from '../../src/client/types.ts'
 import { withPolling, type WebSocketWithPolling } from '../../src/client/polling/index.ts'
 import websock from '../../src/index.ts'
 import {
   buildApp, echo, listen, startRoute, type App, type TestServer
 } from '../helpers/server.ts'
-import { turns, until } from '../helpers/until.ts'
+import { gate, turns, until } from '../helpers/until.ts'
 import { dial, startPolling, type Recorded } from './helpers.ts'
 import { Proxy } from './proxy.ts'
 
 function dialWithFallback (
-  t: Test, url: string, options: object = {}
+  t: Test, url: string | UrlFunction, options: object = {}
 ): Recorded & { Socket: WebSocketWithPolling } {
   const Socket = withPolling(WebSocket)
   return { ...dial(t, url, Socket, options), Socket }
@@ -24,6 +26,12 @@ async function startBehindProxy (
   const proxy = await Proxy.start(t, server.port)
   proxy.upgrades = upgrades
   return { ...server, proxy }
+}
+
+/** Waits until the client has handled the results of these calls of `fetch`. */
+async function settle (calls: readonly object[]): Promise<void> {
+  await Promise.allSettled(calls.map(async (call) => 'returned' in call && call.returned))
+  await turns()
 }
 
 void t.test('on a good network, the client makes no HTTP request', async (t) => {
@@ -78,8 +86,7 @@ void t.test('stays on WebSockets through a drain, an outage and a restart', asyn
     const socket = new Socket(`ws://127.0.0.1:${port}/`) as WebSocket
     t.equal(Socket.transport, 'websocket')
     await until(() => socket.readyState === socket.OPEN || socket.readyState === socket.CLOSED)
-    await Promise.allSettled(fetches().map(async (call) => 'returned' in call && call.returned))
-    await turns()
+    await settle(fetches())
     return socket
   }
   await attempt()
@@ -92,13 +99,40 @@ void t.test('stays on WebSockets through a drain, an outage and a restart', asyn
   t.equal((await attempt()).readyState, WebSocket.OPEN)
 })
 
+void t.test('stays on WebSockets through an outage in which requests hang', async (t) => {
+  const { proxy } = await startBehindProxy(t, 'pass')
+  const Socket = withPolling(WebSocket)
+  const working = new Socket(proxy.url) as WebSocket
+  await once(working, 'open')
+  working.close(1000)
+  await once(working, 'close')
+  const outage = gate()
+  t.teardown(outage.open)
+  t.capture(globalThis, 'fetch', async () => {
+    await outage.opened
+    throw new Error('timed out')
+  })
+  proxy.upgrades = 'never answer'
+  for (let attempt = 1; attempt <= 5; attempt++) {
+    // This is what `connect` does after `connectTimeoutMs`.
+    new Socket(proxy.url).close()
+    t.equal(Socket.transport, 'websocket', `attempt ${attempt}`)
+    await turns()
+  }
+})
+
 void t.test('when polling is rejected too, three WebSockets are tried before it', async (t) => {
   const { app } = buildApp(t)
   await app.register(websock, { longPolling: true })
   app.get('/', { onRequest: async (_, reply) => reply.code(401).send(), websocketHandler: echo })
   const proxy = await Proxy.start(t, (await listen(app)).port)
   proxy.upgrades = 'pass'
-  const { client } = dialWithFallback(t, proxy.url, { giveUp: { attempts: 6 } })
+  const fetches = t.capture(globalThis, 'fetch', fetch)
+  const afterProbe = async (): Promise<string> => {
+    await settle(fetches())
+    return proxy.url
+  }
+  const { client } = dialWithFallback(t, afterProbe, { giveUp: { attempts: 6 } })
   await until(() => client.getSnapshot().status === 'closed')
   t.strictSame(proxy.seen.filter((each) => each !== 'probe /'),
     ['upgrade', 'open /', 'upgrade', 'upgrade', 'upgrade', 'open /'])

@@ -3,6 +3,7 @@ import { Agent, request, type IncomingHttpHeaders, type IncomingMessage } from '
 import { connect as connectTcp, type Socket } from 'node:net'
 import { connect, type Client, type WebSocketConstructor } from '../../src/client/index.ts'
 import { PollingWebSocket } from '../../src/client/polling/index.ts'
+import type { UrlFunction } from '../../src/client/types.ts'
 import type { WebsocketOptions } from '../../src/index.ts'
 import { findInternals } from '../../src/server/plugin/plugin.ts'
 import { ManualClock } from '../../src/testing/manual-clock.ts'
@@ -135,7 +136,7 @@ export interface Recorded {
 
 export function dial (
   t: Teardown,
-  url: string,
+  url: string | UrlFunction,
   WebSocket: WebSocketConstructor = PollingWebSocket,
   options: object = {}
 ): Recorded {

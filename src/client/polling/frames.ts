@@ -34,8 +34,15 @@ function encodeLength (length: number): number[] {
   return [MASKED | LENGTH_IN_8_BYTES, ...toBigEndian(length, 8)]
 }
 
-/** Removes the first frame from the server's bytes. Returns undefined while it is incomplete. */
-export function takeFrame (received: ByteQueue): Frame | undefined {
+/** Removes the complete frames from the server's bytes. */
+export function takeFrames (received: ByteQueue): Frame[] {
+  const frames: Frame[] = []
+  for (let frame = takeFrame(received); frame; frame = takeFrame(received)) frames.push(frame)
+  return frames
+}
+
+/** Returns undefined while the first frame is incomplete. */
+function takeFrame (received: ByteQueue): Frame | undefined {
   const header = received.peek(MAX_SERVER_HEADER_BYTES)
   const [first = 0, lengthField = 0] = header
   let headerBytes = 2
