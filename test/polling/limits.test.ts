@@ -71,8 +71,7 @@ void t.test('allows eight unread responses per connection, each for 30 s', async
   t.equal((await connection.poll(0)).status, 429)
   socket.destroy()
   await clock.pass(30_000)
-  // The connection has timed out meanwhile. That its requests are counted no more shows in the 410.
-  t.equal((await connection.poll(0)).status, 410)
+  t.strictSame(textsOf(await connection.poll(0)), ['one'])
 })
 
 void t.test('while reading is paused, one send may wait and the next gets 429', async (t) => {

@@ -27,6 +27,12 @@ void t.test('open returns a token, the subprotocol and the cookies of hooks', as
   t.strictSame(headers['set-cookie'], ['one=1', 'two=2'])
 })
 
+void t.test('open accepts as long a subprotocol as an upgrade does', async (t) => {
+  const { http } = await startPolling(t, echo, { subprotocols: ['chat'] })
+  t.equal((await post(http('/'), `open chat,bearer.${'x'.repeat(15 * KIB)}`)).status, 200)
+  t.equal((await post(http('/'), `open chat,bearer.${'x'.repeat(16 * KIB)}`)).status, 400)
+})
+
 void t.test('repeats bytes until a poll acknowledges them', async (t) => {
   const { http } = await startPolling(t)
   const connection = await RawConnection.open(http('/'))
@@ -79,7 +85,7 @@ void t.test('a response has at most 128 KiB', async (t) => {
   t.equal((await connection.poll(128 * KIB)).body.length, 72 * KIB + 10)
 })
 
-void t.test('holds a poll for 20 s, and ends a connection after 20 s without one', async (t) => {
+void t.test('holds a poll for 20 s, and ends a connection after 40 s without one', async (t) => {
   const { app, http } = await startPolling(t)
   const clock = new TestClock(app)
   const connection = await RawConnection.open(http('/'))
@@ -89,11 +95,21 @@ void t.test('holds a poll for 20 s, and ends a connection after 20 s without one
   t.strictSame(app.websock.stats().polling?.responses, { 200: 1 }, 'only open is answered')
   await clock.pass(1)
   t.match(await poll, { status: 200, body: { length: 0 } })
-  await clock.pass(19_999)
+  await clock.pass(39_999)
   t.equal(app.websock.connections.size, 1)
   await clock.pass(1)
   t.equal((await connection.poll(0)).status, 410)
   t.strictSame(app.websock.stats().routes['/']?.closed, { remote: { 1006: 1 } })
+})
+
+void t.test('a connection outlasts the 30 s that a client waits for a lost response', async (t) => {
+  const { app, http } = await startPolling(t)
+  const clock = new TestClock(app)
+  const connection = await RawConnection.open(http('/'))
+  await connection.send(0, text('one'))
+  await connection.poll(0)
+  await clock.pass(31_000)
+  t.strictSame(textsOf(await connection.poll(0)), ['one'])
 })
 
 void t.test('a stall of the server does not end a connection', async (t) => {
@@ -101,7 +117,7 @@ void t.test('a stall of the server does not end a connection', async (t) => {
   const clock = new TestClock(app)
   const connection = await RawConnection.open(http('/'))
   findInternals(app)!.loop.recentStallMs = () => 25_000
-  await clock.pass(20_000)
+  await clock.pass(40_000)
   t.equal((await connection.send(0, text('one'))).status, 200)
 })
 
@@ -132,6 +148,18 @@ void t.test('during a drain, probe and open fail, but poll and send work', async
   t.equal(answer.headers.connection, 'close')
   t.equal((await connection.send(0, closeFrame(1012))).status, 200)
   t.equal((await connection.poll(answer.body.length)).status, 410)
+  await closed
+})
+
+void t.test('an upload that has stalled does not delay app.close()', async (t) => {
+  const { app, port } = await startPolling(t)
+  const clock = new TestClock(app)
+  const { socket, received } = openSocket(t, port)
+  socket.write(`${headOf(1000)}incomplete`)
+  await clock.started(20_000)
+  const closed = app.close()
+  await until(() => socket.closed)
+  t.match(received(), /^HTTP\/1.1 503 /)
   await closed
 })
 

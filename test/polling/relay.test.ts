@@ -16,6 +16,9 @@ interface Node extends TestServer {
   fault: ((payload: Uint8Array) => Promise<void>) | undefined
 }
 
+// Each test first waits for its nodes to discover each other, which takes no CPU time.
+t.jobs = 4
+
 const handler: Handler = { ...echo, init: (_args, ws) => { ws.subscribe('all') } }
 
 async function startNode (t: Test, network: MemoryNetwork): Promise<Node> {
@@ -111,7 +114,7 @@ void t.test('a held poll ends when the owner shuts down', async (t) => {
   await until(async () => (await relayed.poll(body.length)).status === 410)
 })
 
-void t.test('relays at most 4 MiB at a time, and polls still pass', async (t) => {
+void t.test('relays at most 4 MiB at a time, and polls and small sends still pass', async (t) => {
   const { owner, other, direct, relayed } = await startPair(t)
   const clock = new TestClock(other.app)
   await direct.send(0, text('one'))
@@ -120,12 +123,14 @@ void t.test('relays at most 4 MiB at a time, and polls still pass', async (t) =>
   const sends = flood(relayed, 100)
   await until(() => responsesOf(other, 429) === 36)
   other.fault = undefined
-  t.equal((await relayed.send(9, text('two'))).status, 429)
-  t.strictSame(textsOf(await relayed.poll(0)), ['one'])
+  const large = text('x'.repeat(2 * KIB))
+  t.equal((await relayed.send(9, large)).status, 429)
+  t.equal((await relayed.send(9, text('two'))).status, 200)
+  t.strictSame(textsOf(await relayed.poll(0)), ['one', 'two'])
   await clock.pass(4000)
   await Promise.all(sends)
   t.equal(responsesOf(other, 503), 64)
-  t.equal((await relayed.send(9, text('two'))).status, 200)
+  t.equal((await relayed.send(18, large)).status, 200)
   t.equal(owner.app.websock.connections.size, 1)
 })
 

@@ -28,7 +28,8 @@ const TRANSFER = /^(poll|send) ([\w-]{12}\.[\w-]{22}) (\d{1,15})(?:\n|$)/
 const MAX_TRANSFER_LINE_BYTES = 64
 /** Only printable ASCII, because the list becomes a header. The handshake checks its syntax. */
 const OPEN = /^open ([ -~]*)$/
-const MAX_OPEN_BYTES = 4096
+/** Node's default limit for the headers of an upgrade. A subprotocol may carry a large token. */
+const MAX_OPEN_BYTES = 16 * 1024
 
 export const MAX_BODY_BYTES = MAX_TRANSFER_LINE_BYTES + MAX_SEND_BYTES
 

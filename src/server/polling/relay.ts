@@ -37,6 +37,8 @@ const RELAY_TIMEOUT_MS = 4000
 const RELAYED_HOLD_MS = 3000
 /** A quarter of the buffer that all publications share, so that broadcasts keep the rest. */
 const MAX_RELAYED_BYTES = 4 * 1024 * 1024
+/** The most data in a small request, such as a poll, a pong or a typical call. */
+const SMALL_BYTES = 1024
 /** Each connection of another node has one poll pending, so this also limits those. */
 const MAX_RELAYED_REQUESTS = 10_000
 
@@ -89,19 +91,19 @@ export class Relay {
     this.#cluster.log.logThrottled('warn', {}, message, Infinity)
   }
 
-  /** A poll carries no bytes, so a flood of large sends does not delay downloads. */
+  /** Small requests are exempt from the bytes, or large ones could keep every pong out. */
   #hasRoomFor (bytes: number): boolean {
     return this.#requests < MAX_RELAYED_REQUESTS &&
-      this.#bytes + bytes <= MAX_RELAYED_BYTES &&
+      (bytes <= SMALL_BYTES || this.#bytes + bytes <= MAX_RELAYED_BYTES) &&
       this.#brokerHasRoomFor(bytes)
   }
 
   /**
    * A request that has timed out may still be queued for a slow broker, so counting the pending
-   * ones is not enough. Requests without bytes get extra room, for the reason above.
+   * ones is not enough. Small requests get extra room, for the reason above.
    */
   #brokerHasRoomFor (bytes: number): boolean {
-    const limit = bytes === 0 ? 2 * MAX_RELAYED_BYTES : MAX_RELAYED_BYTES
+    const limit = bytes <= SMALL_BYTES ? 2 * MAX_RELAYED_BYTES : MAX_RELAYED_BYTES
     return this.#cluster.pendingBytes + bytes <= limit
   }
 

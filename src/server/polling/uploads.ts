@@ -1,7 +1,7 @@
 import { BUSY } from '../../wire/polling.ts'
 import type { EventLoop, TimerHandle } from '../event-loop.ts'
 import { GrowingBuffer } from '../protocol/growing-buffer.ts'
-import { MAX_BODY_BYTES, TOO_LARGE, TOO_SLOW } from './command.ts'
+import { MAX_BODY_BYTES, TOO_LARGE, TOO_SLOW, UNAVAILABLE } from './command.ts'
 import type { Exchange } from './exchange.ts'
 
 /** How long a body may take to arrive. The largest one needs 3.3 kB per second. */
@@ -45,6 +45,11 @@ export class Uploads {
     request.on('end', () => {
       if (this.#remove(upload) && !exchange.hasEnded) onBody(upload.body.view())
     })
+  }
+
+  /** Rejects the incomplete uploads. Their clients repeat them. */
+  rejectAll (): void {
+    for (const upload of this.#incomplete) this.#reject(upload, UNAVAILABLE)
   }
 
   #append (upload: Upload, chunk: Buffer): void {
