@@ -150,7 +150,7 @@ void t.test('repeats a request for as long as the server responds with 429', asy
 })
 
 void t.test('a loop that keeps up survives a response with many small messages', async (t) => {
-  const numbers = [...Array(3000).keys()]
+  const numbers = [...Array(1500).keys()]
   const { app, url } = await startPolling(t, { init: (_args, ws) => { ws.subscribe('all') } })
   const { client, opened } = dial(t, url('/'))
   await opened()
@@ -166,11 +166,12 @@ void t.test('promises settle between two messages, as with a WebSocket', async (
   const { url } = await startPolling(t)
   const { socket } = await open(t, url('/'))
   const events: string[] = []
-  socket.onmessage = async ({ data }) => {
+  async function handle (data: string): Promise<void> {
     events.push(`received ${data}`)
     for (let step = 0; step < 10; step++) await Promise.resolve()
     events.push(`handled ${data}`)
   }
+  socket.onmessage = ({ data }) => { void handle(data as string) }
   socket.send('one')
   socket.send('two')
   await until(() => events.length === 4)

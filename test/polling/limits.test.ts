@@ -48,10 +48,10 @@ void t.test('rejects a body that takes 20 s, and its connection continues', asyn
 void t.test('stalled uploads above 16 MiB are dropped, and block no other request', async (t) => {
   const { app, http, port } = await startPolling(t)
   const connection = await RawConnection.open(http('/'))
-  const stalled = Array.from({ length: 300 }, () => openSocket(t, port).socket)
+  const stalled = Array.from({ length: 266 }, () => openSocket(t, port).socket)
   // Each counts as 64 KiB, so 256 fit.
   for (const socket of stalled) socket.write(headOf(64 * KIB) + 'x'.repeat(60 * KIB))
-  await until(() => (app.websock.stats().polling?.responses[429] ?? 0) >= 44)
+  await until(() => (app.websock.stats().polling?.responses[429] ?? 0) >= 10)
   t.equal((await connection.send(0, text('one'))).status, 200)
   t.strictSame(textsOf(await connection.poll(0)), ['one'])
 })

@@ -12,6 +12,9 @@ import { startNginx } from './nginx.ts'
 
 const skip = skipWithout('nginx')
 
+// These tests mostly wait, for the discovery of nodes and for nginx's timeout.
+t.jobs = 4
+
 const PASS_UPGRADES = 'proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection upgrade;'
 const BAD_NETWORKS = {
   'strips Upgrade': 'proxy_buffering off;',

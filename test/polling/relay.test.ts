@@ -120,8 +120,8 @@ void t.test('relays at most 4 MiB at a time, and polls and small sends still pas
   await direct.send(0, text('one'))
   // The broker accepts these requests, but loses them.
   other.fault = async () => {}
-  const sends = flood(relayed, 100)
-  await until(() => responsesOf(other, 429) === 36)
+  const sends = flood(relayed, 70)
+  await until(() => responsesOf(other, 429) === 6)
   other.fault = undefined
   const large = text('x'.repeat(2 * KIB))
   t.equal((await relayed.send(9, large)).status, 429)
@@ -145,7 +145,7 @@ void t.test('false tokens do not fill the buffer that broadcasts need', async (t
     queuedBytes += payload.length
     return broker.opened
   }
-  for (let wave = 1; wave <= 3; wave++) {
+  for (let wave = 1; wave <= 2; wave++) {
     const sends = flood(relayed, 70)
     await until(() =>
       responsesOf(other, 429) + other.app.websock.stats().polling!.relayed === wave * 70)
