@@ -65,7 +65,7 @@ function buildFor (
   const compilers = buildMessageCompilers(instance, declared, compilerOptions)
   const checks = buildChecks(schemas, compilers, route)
   const { check, checkInfo } = checks
-  const kinds = checkHandler(route, schemas)
+  const kinds = checkHandler(route, schemas, compilers)
   const shared = buildShared(route, plugin)
   const meter = shared.telemetry.requests
   for (const kind of schemas.kinds ?? []) meter.declare(kind.name, kind.isJoin)
@@ -111,13 +111,15 @@ function buildFor (
 
 /** Checks that the handler fits its schemas. Returns the kinds of its `replies` and `joins`. */
 function checkHandler (
-  { name, declared, instance, procedures }: MountedRoute, schemas: RouteSchemas
+  { name, declared, instance, procedures }: MountedRoute,
+  schemas: RouteSchemas,
+  compilers: MessageCompilers
 ): RequestKinds | undefined {
   const handler = declared.websocketHandler as AnyHandler
   const unhandled = findUnhandled(handler, schemas.receive, procedures !== undefined)
   if (unhandled !== undefined) throw new FST_WEBSOCK_UNHANDLED(name, unhandled)
   if (procedures !== undefined) checkMapError(handler, name)
-  return checkRequestKinds(handler, schemas, name, () => instance.log)
+  return checkRequestKinds(handler, schemas, compilers, name, () => instance.log)
 }
 
 function depthLimitOf ({ options }: MountedRoute, encodesMessages: boolean): DepthLimit {

@@ -1,4 +1,7 @@
+import type { MessageCompilers } from '../compilers.ts'
 import { objectsOf, valuesOf, type ObjectSchema } from '../handled.ts'
+import { conjunctsOf, enter, type Located } from '../references.ts'
+import { toObject } from '../subschemas.ts'
 import { TypeToken } from '../typed.ts'
 import { pathOf, type RequestKind, type RequestKinds } from './kinds.ts'
 
@@ -7,9 +10,21 @@ interface StandardSchema {
   readonly '~standard'?: { readonly jsonSchema?: { input (options: object): object } }
 }
 
+/** One alternative of a schema, as the parts that a message must all match. */
+type Member = ReadonlyArray<Partial<ObjectSchema>>
+
+interface Members {
+  readonly members: readonly Member[]
+  /** True if the schema has neither references nor intersections. */
+  readonly isInline: boolean
+}
+
+const NO_MEMBERS: Members = { members: [], isInline: false }
+
 /** A field of the library that the `receive` schema of a request or a join declares too. */
 export interface LibraryField {
-  readonly isRequired: boolean
+  /** True if the route must not start. Otherwise the mistake is a warning. */
+  readonly isFatal: boolean
   /** Describes the mistake and its remedy. */
   readonly mistake: string
 }
@@ -20,42 +35,75 @@ export interface LibraryField {
  * such request would fail with a 400 that asks for a field which the client has sent. An optional
  * one is not validated, and the callback gets the library's value.
  *
- * Like `findUnhandled`, it sees only the members that are written inline.
+ * A required one is fatal only in an inline schema, because other routes have always started.
  */
 export function findLibraryFields (
-  { field, all }: RequestKinds, receive: object | undefined
+  kinds: RequestKinds, receive: object | undefined, compilers: MessageCompilers
 ): LibraryField[] {
-  return readMembers(receive).flatMap(({ properties, required = [] }) => {
-    const kinds = valuesOf(properties[field] ?? {}).flatMap((value) => all.get(value) ?? [])
-    return kinds.flatMap((kind) => libraryFieldsOf(kind)
-      .filter((name) => required.includes(name) || Object.hasOwn(properties, name))
-      .map((name) => describe(name, kind, required.includes(name))))
-  })
+  const { members, isInline } = readMembers(receive, compilers)
+  return members.flatMap((member) => kindsOf(member, kinds).flatMap((kind) => {
+    return libraryFieldsOf(kind).flatMap((name) => {
+      const isRequired = member.some((part) => requires(part, name))
+      const isDeclared = member.some(({ properties = {} }) => Object.hasOwn(properties, name))
+      if (!isRequired && !isDeclared) return []
+      return { isFatal: isRequired && isInline, mistake: describe(name, kind, isRequired) }
+    })
+  }))
 }
 
-function describe (name: string, kind: RequestKind, isRequired: boolean): LibraryField {
-  const mistake = isRequired
+function readMembers (receive: object | undefined, compilers: MessageCompilers): Members {
+  if (receive === undefined || receive instanceof TypeToken) return NO_MEMBERS
+  const converter = (receive as StandardSchema)['~standard']?.jsonSchema
+  try {
+    const libraryOptions = { unrepresentable: 'any' }
+    const schema = converter?.input({ target: 'draft-07', libraryOptions }) ?? receive
+    const inline = objectsOf(schema)
+    if (inline !== undefined) return { members: inline.map((each) => [each]), isInline: true }
+    if (converter === undefined && !compilers.isJsonSchema(receive)) return NO_MEMBERS
+    return { members: expand(compilers.locate(schema), []), isInline: false }
+  } catch {
+    // A schema without a JSON Schema form is still valid. It only cannot be checked.
+    return NO_MEMBERS
+  }
+}
+
+/** Follows references, intersections and unions. The parts in `outer` apply to all members. */
+function expand (located: Located, outer: readonly Located[]): Member[] {
+  const isNew = (part: Located): boolean => outer.every(({ schema }) => schema !== part.schema)
+  const own = conjunctsOf(located).filter(isNew)
+  const parts = [...outer, ...own]
+  const alternatives = own.flatMap((part) => {
+    const union = part.schema['anyOf'] ?? part.schema['oneOf']
+    return Array.isArray(union) ? union.map((each) => enter(toObject(each), part)) : []
+  })
+  if (alternatives.length === 0) return [parts.map(({ schema }) => schema)]
+  return alternatives.flatMap((each) => expand(each, parts))
+}
+
+/** Returns the kinds that every part allows. Empty if no part names any. */
+function kindsOf (member: Member, { field, all }: RequestKinds): RequestKind[] {
+  const [first = [], ...others] = member
+    .map(({ properties }) => valuesOf(properties?.[field] ?? {}))
+    .filter((values) => values.length > 0)
+  return first
+    .filter((value) => others.every((values) => values.includes(value)))
+    .flatMap((value) => all.get(value) ?? [])
+}
+
+function requires ({ required }: Partial<ObjectSchema>, name: string): boolean {
+  // In draft 3 and some dialects, `required` is a boolean.
+  return Array.isArray(required) && required.includes(name)
+}
+
+function libraryFieldsOf ({ isJoin }: RequestKind): readonly string[] {
+  return isJoin ? ['ref', 'since'] : ['ref']
+}
+
+function describe (name: string, kind: RequestKind, isRequired: boolean): string {
+  return isRequired
     ? `it requires \`${name}\` for \`${pathOf(kind)}\`, but the library takes that field out ` +
       `before validation: remove \`${name}\` from the schema. The callback still receives it`
     : `it declares \`${name}\` for \`${pathOf(kind)}\`, but that field belongs to the library. ` +
       "It is not validated, and the callback receives the library's value. Rename the field if " +
       'it is your own, and otherwise remove it from the schema'
-  return { isRequired, mistake }
-}
-
-function readMembers (receive: object | undefined): readonly ObjectSchema[] {
-  if (receive === undefined || receive instanceof TypeToken) return []
-  const converter = (receive as StandardSchema)['~standard']?.jsonSchema
-  if (converter === undefined) return objectsOf(receive) ?? []
-  try {
-    const libraryOptions = { unrepresentable: 'any' }
-    return objectsOf(converter.input({ target: 'draft-07', libraryOptions })) ?? []
-  } catch {
-    // A schema without a JSON Schema form is still valid. It only cannot be checked.
-    return []
-  }
-}
-
-function libraryFieldsOf ({ isJoin }: RequestKind): readonly string[] {
-  return isJoin ? ['ref', 'since'] : ['ref']
 }
