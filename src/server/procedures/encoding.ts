@@ -5,6 +5,7 @@ import { topicTagOf, type MessageGroup } from '../connection/requests/protocol.t
 import { FST_WEBSOCK_UNSENDABLE } from '../errors.ts'
 import { messageOf } from '../foreign-value.ts'
 import { exposeFlags } from '../handler/events.ts'
+import { isError } from '../handler/result.ts'
 import { buildEncode, type EncodeOptions } from '../messages/encode.ts'
 import { buildEncodeResult, refToJson } from '../messages/requests/reply-encoder.ts'
 import { buildStrip } from '../messages/strip.ts'
@@ -88,7 +89,9 @@ class Frames {
       return encode()
     } catch (error) {
       const cause = error instanceof FST_WEBSOCK_UNSENDABLE ? error.cause ?? error : error
-      const text = `the ${part} of \`${this.path}\`: ${messageOf(cause)}`
+      const name = `the ${part} of \`${this.path}\``
+      // The logger appends the message of a cause that is an error.
+      const text = isError(cause) ? name : `${name}: ${messageOf(cause)}`
       throw Object.assign(new FST_WEBSOCK_UNSENDABLE(text), { cause })
     }
   }
@@ -97,7 +100,9 @@ class Frames {
 function buildResult (schema: object | undefined, frames: Frames): CallEncoder['result'] {
   if (schema !== undefined && isJsonSchema(schema)) {
     const name = `the output of \`${frames.path}\``
-    return frames.compile('output', schema, () => buildEncodeResult(schema, name, frames.options))
+    const encode =
+      frames.compile('output', schema, () => buildEncodeResult(schema, name, frames.options))
+    return (ref, value, joined) => frames.attempt('output', () => encode(ref, value, joined))
   }
   const strip = frames.buildStrip('output', schema)
   return (ref, value, joined) => frames.attempt('output', () => {
