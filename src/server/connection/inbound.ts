@@ -42,6 +42,14 @@ export function queueFrame (connection: InboundOwner, frame: string | Buffer, by
   }
 }
 
+/** Applies a frame that holds only a valid `$ack`. Returns false, without effect, for any other. */
+export function takeValidAck (
+  connection: InboundOwner, frame: string | Buffer, bytes: number
+): boolean {
+  const parts = mayBeControl(frame, bytes) ? connection.route.split(frame) : undefined
+  return parts?.length === 1 && connection.calls.takeValidAck(parts[0]?.message)
+}
+
 function takesControlsEarly ({ mailbox, route }: InboundOwner): boolean {
   return route.hasProcedures && (mailbox.busy || mailbox.closed)
 }

@@ -16,8 +16,11 @@ export interface FrameSink {
   readonly inflates: boolean
   /** True if the connection has a rate limit, and so needs calls to `applyRateLimit`. */
   readonly metered: boolean
-  /** Counts complete frames and payload bytes. The bytes of partial frames count as they arrive. */
-  applyRateLimit (frames: number, bytes: number): void
+  /**
+   * Counts complete frames and payload bytes. The bytes of partial frames count as they arrive.
+   * `isMessage` marks a whole message, so `receiveText`, `receiveBinary` or `fail` comes next.
+   */
+  applyRateLimit (frames: number, bytes: number, isMessage: boolean): void
   /** A complete text message. `bytes` is its length in UTF-8. */
   receiveText (text: string, bytes: number): void
   /** A complete binary message. `data` may be a view into the chunk. */
@@ -183,7 +186,7 @@ export class FrameParser {
     frame.append(chunk, from, to, this.#expectedBytes)
     if (!this.#sink.metered || frame.length === this.#expectedBytes) return
     this.#countedBytes += to - from
-    this.#sink.applyRateLimit(0, to - from)
+    this.#sink.applyRateLimit(0, to - from, false)
   }
 
   /** If the partial frame is uncompressed text, unmasks and validates its new bytes. */
@@ -256,13 +259,14 @@ export class FrameParser {
   }
 
   #handleFrame (first: number, bytes: Buffer, from: number, to: number): void {
+    const opcode = first & OPCODE_BITS
     if (this.#sink.metered) {
-      this.#sink.applyRateLimit(1, Math.max(0, to - from - this.#countedBytes))
+      const isMessage = (first & FIN) !== 0 && isDataOpcode(opcode)
+      this.#sink.applyRateLimit(1, Math.max(0, to - from - this.#countedBytes), isMessage)
       this.#countedBytes = 0
     }
     const ascii =
       this.#unmaskedTo === 0 ? unmask(bytes, from, to) : this.#unmaskRest(bytes, from, to)
-    const opcode = first & OPCODE_BITS
     if (opcode >= OPCODES.close) this.#handleControl(opcode, bytes.subarray(from, to))
     else if ((first & FIN) === 0 || opcode === OPCODES.continuation) {
       this.#handleFragment(first, bytes, from, to)

@@ -39,7 +39,7 @@ export interface TransportOwner extends SendQueueOwner {
   /** Calls a function in the async context of the connection's callbacks. */
   enter<Self, Arg, Result> (call: (this: Self, arg: Arg) => Result, self: Self, arg: Arg): Result
   /** Counts frames and payload bytes for the rate limit, before the frame is delivered. */
-  applyRateLimit (frames: number, bytes: number): void
+  applyRateLimit (frames: number, bytes: number, isMessage: boolean): void
   /** A complete text message. `bytes` is its length in UTF-8. */
   receiveText (text: string, bytes: number): void
   /** A complete binary message. `data` may be a view into a larger chunk. */
@@ -175,7 +175,9 @@ export class SocketTransport implements FrameSink {
 
   // FrameSink: called by the parser
 
-  applyRateLimit (frames: number, bytes: number): void { this.#owner.applyRateLimit(frames, bytes) }
+  applyRateLimit (frames: number, bytes: number, isMessage: boolean): void {
+    this.#owner.applyRateLimit(frames, bytes, isMessage)
+  }
 
   receiveText (text: string, bytes: number): void {
     if (!this.#closeSent) this.#owner.receiveText(text, bytes)
