@@ -1,7 +1,7 @@
-import { isAnyArrayBuffer, isMap, isProxy, isSet } from 'node:util/types'
 import { StallAwareTimeout } from '../event-loop.ts'
 import type { ConnectionCore } from './core.ts'
 import type { ConnectionItem } from './dispatch.ts'
+import { estimateSize } from './estimate-size.ts'
 
 export interface InfoMemoryLimitOwner extends ConnectionCore {
   closeSlowPeer (bufferedBytes: number): void
@@ -29,9 +29,6 @@ const CREDIT_PER_BYTE_READ = 16
 /** Above the limit, a client must read fast enough to catch up within this time. */
 const CATCH_UP_MS = 10_000
 const RATE_CHECK_MS = 1_000
-
-/** The approximate memory of a property or an element, excluding what it refers to. */
-const BYTES_PER_VALUE = 16
 
 /**
  * Closes a slow reader whose queued infos use too much memory (`slowPeer: 'close'`).
@@ -130,43 +127,4 @@ export function mustMeasureInfos (connection: ConnectionCore): boolean {
   const { limits: { slowPeer }, transport: { queue } } = connection
   if (slowPeer !== 'close') return false
   return queue.overHighWaterMark || (queue.hasDrainWaiters && connection.callbackRuns)
-}
-
-/**
- * Estimates the memory that a value retains, up to `maxBytes`. Skips the objects in `counted`, and
- * adds the others to it. Runs no application code, so it cannot see private fields or closures.
- */
-function estimateSize (root: unknown, counted: WeakSet<object>, maxBytes: number): number {
-  const pending = [root]
-  let bytes = BYTES_PER_VALUE
-  while (pending.length > 0 && bytes < maxBytes) {
-    const value = pending.pop()
-    if (typeof value === 'string') bytes += value.length
-    if (typeof value !== 'object' || value === null || counted.has(value)) continue
-    counted.add(value)
-    if (isAnyArrayBuffer(value)) bytes += value.byteLength
-    for (const child of childrenOf(value)) {
-      pending.push(child)
-      bytes += BYTES_PER_VALUE
-      if (bytes >= maxBytes) break
-    }
-  }
-  return Math.min(bytes, maxBytes)
-}
-
-function * childrenOf (value: object): Generator<unknown> {
-  if (isProxy(value)) return
-  if (ArrayBuffer.isView(value)) {
-    // A view retains its whole buffer, however small the view is.
-    yield value.buffer
-  } else if (isMap(value)) {
-    yield * Map.prototype.keys.call(value)
-    yield * Map.prototype.values.call(value)
-  } else if (isSet(value)) {
-    yield * Set.prototype.values.call(value)
-  } else {
-    const keys = Array.isArray(value) ? Array.prototype.keys.call(value) : Object.keys(value)
-    // Descriptors, so that getters are not called.
-    for (const key of keys) yield Object.getOwnPropertyDescriptor(value, key)?.value
-  }
 }

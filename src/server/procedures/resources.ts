@@ -7,6 +7,7 @@ import { Listeners } from './listeners.ts'
 import type { CallsOwner } from './owner.ts'
 import { Slots } from './slots.ts'
 import { ProcedureSubscriber } from './subscriber.ts'
+import { WaitingInputs } from './waiting-inputs.ts'
 
 /** The parts that the calls of one connection share. Each is created on first use. */
 export class CallResources implements HeldBytes {
@@ -18,6 +19,7 @@ export class CallResources implements HeldBytes {
   #cleanups: CleanupQueue | undefined
   #streamSlots: Slots | undefined
   #otherSlots: Slots | undefined
+  #waitingInputs: WaitingInputs | undefined
 
   constructor (connection: CallsOwner) {
     this.connection = connection
@@ -42,9 +44,14 @@ export class CallResources implements HeldBytes {
 
   /** Streams have slots of their own, so that open streams cannot starve queries. */
   slotsOf (kind: ProcedureKind): Slots {
-    const max = this.connection.limits.maxConcurrentCalls
     return kind === 'stream'
-      ? (this.#streamSlots ??= new Slots(max))
-      : (this.#otherSlots ??= new Slots(max))
+      ? (this.#streamSlots ??= this.#createSlots())
+      : (this.#otherSlots ??= this.#createSlots())
+  }
+
+  #createSlots (): Slots {
+    const { maxConcurrentCalls, maxMailboxBytes } = this.connection.limits
+    this.#waitingInputs ??= new WaitingInputs(maxMailboxBytes)
+    return new Slots(maxConcurrentCalls, this.#waitingInputs)
   }
 }
