@@ -47,8 +47,9 @@ void t.test('each mistake causes the short compile error that its comment states
   }
 })
 
-void t.test('docs/guides/typescript.md quotes only errors that TypeScript prints', async (t) => {
-  const rows = tableUnder('Compile errors', readPage('docs/guides/typescript.md'))
+void t.test('the manual quotes only errors that TypeScript prints', async (t) => {
+  const rows = ['docs/guides/typescript.md', 'docs/reference/older-idioms.md']
+    .flatMap((page) => tableUnder('Compile errors', readPage(page)))
   t.ok(rows.length >= 15, 'the table is found')
   const errors = paths.flatMap(errorsOf)
   for (const [cell = ''] of rows) {
