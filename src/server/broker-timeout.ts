@@ -29,6 +29,7 @@ export class BrokerTimeout {
   readonly #startedAt = performance.now()
   #gracePeriods = 0
   #timer: NodeJS.Timeout | undefined
+  #immediate: NodeJS.Immediate | undefined
 
   /** `deadline` returns ms of `performance.now()`. Its result may increase during the wait. */
   constructor (backlog: Backlog, deadline: () => number, onTimeout: () => void) {
@@ -38,11 +39,17 @@ export class BrokerTimeout {
     this.#checkAfter(Math.max(0, deadline() - this.#startedAt))
   }
 
-  stop (): void { clearTimeout(this.#timer) }
+  stop (): void {
+    clearTimeout(this.#timer)
+    clearImmediate(this.#immediate)
+  }
 
   #checkAfter (ms: number): void {
     const dueAt = performance.now() + ms
-    this.#timer = setTimeout(() => this.#check(dueAt), ms)
+    this.#timer = setTimeout(() => {
+      // Timers run before sockets are read, and the response may be waiting in one.
+      this.#immediate = setImmediate(() => this.#check(dueAt))
+    }, ms)
   }
 
   #check (dueAt: number): void {
