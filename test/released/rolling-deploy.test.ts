@@ -13,7 +13,7 @@ import { DATABASES } from '../helpers/sqlite.ts'
 import { until } from '../helpers/until.ts'
 import { loadCurrent, loadRelease, type Release } from './release.ts'
 
-// Nodes of 0.4.0 and of today's source share one Redis or one SQLite file.
+// Nodes of an earlier release and of today's source share one Redis or one SQLite file.
 
 const KEEP = { messages: 20_000, ms: 600_000 }
 /** Exactly what the documentation of 0.4.0 tells operators to permit. */
@@ -24,8 +24,14 @@ const ACL_OF_0_4_0 = [
 
 type CreateEngine = (release: Release) => Websock.Engine
 
-const OLD = loadRelease(t, '3091a65')
+const V0_4 = loadRelease(t, '3091a65')
+const V0_5 = loadRelease(t, '32e6d61e')
 const NEW = loadCurrent()
+const RELEASED = [['0.4.0', V0_4], ['0.5.0', V0_5]] as const
+const DEPLOYS = RELEASED.flatMap(([version, release]) => [
+  { direction: `upgrade from ${version}`, from: release, to: NEW },
+  { direction: `rollback to ${version}`, from: NEW, to: release }
+])
 
 async function startNode (t: Test, release: Release, createEngine: CreateEngine) {
   const room = release.topic('room', { keep: KEEP })
@@ -86,7 +92,7 @@ for (const { name, skip, start } of [
   { name: 'Redis', skip: skipWithout('redis-server'), start: startRedisWithAcl },
   { name: 'SQLite', skip: skipWithoutLocalLog, start: startSqlite }
 ]) {
-  for (const [direction, from, to] of [['upgrade', OLD, NEW], ['rollback', NEW, OLD]] as const) {
+  for (const { direction, from, to } of DEPLOYS) {
     void t.test(`${name}, ${direction}: positions and messages carry over`, { skip }, async (t) => {
       const { createEngine } = await start(t)
       const before = await startNode(t, from, createEngine)
@@ -110,38 +116,40 @@ for (const { name, skip, start } of [
 
   void t.test(`${name}: ids of 0.4.0 stay known after many new ones`, { skip }, async (t) => {
     const { createEngine } = await start(t)
-    const positions = await (await startNode(t, OLD, createEngine)).broadcastMany(0, 100)
+    const positions = await (await startNode(t, V0_4, createEngine)).broadcastMany(0, 100)
     const node = await startNode(t, NEW, createEngine)
     await node.broadcastMany(100, 6_000)
     t.strictSame(await node.broadcastMany(0, 100), positions)
   })
 
-  void t.test(`${name}: clearHistory reaches the cache of a 0.4.0 node`, { skip }, async (t) => {
-    const { createEngine } = await start(t)
-    const old = await startNode(t, OLD, createEngine)
-    const node = await startNode(t, NEW, createEngine)
-    const follower = await old.follow()
-    await old.broadcast(1)
-    await readNumbers(follower, 1)
+  for (const [version, release] of RELEASED) {
+    void t.test(`${name}: clearHistory reaches the cache of ${version}`, { skip }, async (t) => {
+      const { createEngine } = await start(t)
+      const old = await startNode(t, release, createEngine)
+      const node = await startNode(t, NEW, createEngine)
+      const follower = await old.follow()
+      await old.broadcast(1)
+      await readNumbers(follower, 1)
 
-    await node.clearHistory()
+      await node.clearHistory()
 
-    t.equal((await follower.closed).code, 1012)
-    await old.broadcast(1)
-    await old.broadcast(2)
-    const again = await old.follow(follower.joined.position)
-    t.equal(again.joined.recovered, false)
-    t.strictSame(await readNumbers(again, 1), [2], 'a retry does not restore the message')
-  })
+      t.equal((await follower.closed).code, 1012)
+      await old.broadcast(1)
+      await old.broadcast(2)
+      const again = await old.follow(follower.joined.position)
+      t.equal(again.joined.recovered, false)
+      t.strictSame(await readNumbers(again, 1), [2], 'a retry does not restore the message')
+    })
+  }
 }
 
 void t.test('Redis: a 0.4.0 node does not delete a log that was relinked', {
   skip: skipWithout('redis-server')
 }, async (t) => {
   const { admin, createEngine } = await startRedisWithAcl(t)
-  const oldEngine = createEngine(OLD)
+  const oldEngine = createEngine(V0_4)
   const newEngine = createEngine(NEW)
-  const old = await startNode(t, OLD, () => oldEngine)
+  const old = await startNode(t, V0_4, () => oldEngine)
   await startNode(t, NEW, () => newEngine)
   const follower = await old.follow()
   await old.broadcast(1)
