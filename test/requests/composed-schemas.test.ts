@@ -32,6 +32,11 @@ async function warningsFor (t: Test, receive: object): Promise<string[]> {
 const DECLARING = {
   'an intersection': Type.Union([Type.Intersect([Open, Since]), Other]),
   'the common part of a union': Type.Intersect([Type.Union([Open, Other]), Since]),
+  'a part that several alternatives share': Type.Intersect([
+    Open,
+    Since,
+    Type.Union([Type.Object({ id: Type.Number() }), Type.Object({ key: Type.String() })])
+  ]),
   'a shared schema': { anyOf: [{ $ref: 'open#' }, Other] },
   'a zod schema with an id': z.discriminatedUnion('event', [
     z.object({ event: z.literal('open'), since: z.number().optional() }).meta({ id: 'Open' }),
