@@ -6,6 +6,15 @@ export interface Backlog {
   readonly backlogMovedAt: number
 }
 
+/** What adjusts a join's wait for the broker. */
+export interface BrokerCondition extends Backlog {
+  /** How long the current outage has lasted. The wait is shorter by this much. */
+  readonly outageMs: number
+}
+
+/** For a wait outside a join, which neither an outage nor a backlog adjusts. */
+export const FIXED_WAIT: BrokerCondition = { outageMs: 0, backlogMovedAt: -Infinity }
+
 /** A backlog that has not moved for this long is stuck. */
 const STUCK_MS = 2_000
 /** A moving backlog extends a wait up to this length. */

@@ -50,7 +50,11 @@ async function startJoining (t: Test, clock: FrozenClock, join: (room: string) =
       ws.subscribe(room)
       return ws.reply(await ws.subscriptionReady(room))
     }),
-    log: counting(async ({ room }, _state, ws) => ws.reply(await ws.follow(lines(room))))
+    log: counting(async ({ room }, _state, ws) => ws.reply(await ws.follow(lines(room)))),
+    read: counting(async ({ room }, _state, ws) => {
+      await ws.follow(lines(room))
+      return ws.push({ event: 'following' })
+    })
   }
   const broker = new QueueingEngine()
   const { server, websock } = await start(t, {
@@ -69,7 +73,8 @@ async function startJoining (t: Test, clock: FrozenClock, join: (room: string) =
   for (let number = 0; number < CLIENTS; number++) {
     const peer = await connectPeer(t, server)
     peer.send({ ...join(`room ${number}`), ref: 1 })
-    void peer.next().then((reply) => replies.push(brief(reply)))
+    const closed = peer.client.closed.then(({ code }) => `closed ${code}`)
+    void Promise.race([peer.next().then(brief), closed]).then((reply) => replies.push(reply))
   }
   await until(() => started === CLIENTS)
   return { broker, replies }
@@ -112,3 +117,15 @@ for (const [method, join] of Object.entries(JOINS)) {
     t.strictSame(replies, all('1 ok'))
   })
 }
+
+test('outside a join, ws.follow gives up in time although the backlog moves', async (t, clock) => {
+  const followInMessage = (room: string): object => ({ event: 'read', room })
+  const { broker, replies } = await startJoining(t, clock, followInMessage)
+  while (broker.queue.length > 0) {
+    await clock.advance(700)
+    broker.queue.shift()?.()
+    await clock.advance(0)
+  }
+  await until(() => replies.length === CLIENTS)
+  t.ok(replies.filter((reply) => reply === 'closed 1013').length >= CLIENTS - 1, replies.join())
+})

@@ -1,5 +1,6 @@
 import type { Duplex } from 'node:stream'
 import type { FastifyBaseLogger, FastifyInstance } from 'fastify'
+import type { BrokerCondition } from '../broker-timeout.ts'
 import type { ResolvedOptions } from '../options/options.ts'
 import type { PreparedMessage } from '../transport/prepared-message.ts'
 import type { AppIo } from '../transport/send-queue-owner.ts'
@@ -34,9 +35,9 @@ export interface TopicMember {
 export interface Cursor {
   /**
    * Resolves where to resume: after the client's position, or at the `last` newest messages.
-   * `waitedMs` shortens the time for which it waits for an unavailable broker.
+   * `condition` adjusts the time for which it waits for the broker.
    */
-  find (positions: string, last: number, waitedMs?: number): Promise<Followed>
+  find (positions: string, last: number, condition: BrokerCondition): Promise<Followed>
   /** Starts sending the replayed messages, and then live ones. */
   start (): void
   /**

@@ -117,7 +117,7 @@ export class JoinHandle implements JoinMethods {
     // A handler that then finds the job running must be sure to learn of its `endJoins`.
     const followers = this.#resources.subscriberOf(FOLLOWERS)
     const confirmed = followers.subscribe(call, topics.endTopicOf(topic))
-    const position = cursor.find(this.#since, last, topics.outageMs)
+    const position = cursor.find(this.#since, last, topics)
     this.#since = ''
     const followed = Promise.all([position, confirmed]).then(
       ([result]) => (this.#followed = result),
