@@ -112,6 +112,12 @@ module.exports = {
       reason: 'a second `keep` for one topic threw, which closed its connections until a restart'
     }
   },
+  'test/pubsub/kept-outages.test.ts': {
+    'flushes many topics in linear time after the broker has flapped': {
+      releases: ['0.5.0'],
+      reason: 'its way of counting made the count depend on the speed of the machine'
+    }
+  },
   'test/requests/validation.test.ts': {
     'any other ref makes an ordinary invalid message': {
       releases: ['0.5.0'],
