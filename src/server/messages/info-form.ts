@@ -25,14 +25,17 @@ export function isInputForm (info: unknown, output: unknown, parse: Parse): bool
   if (after === undefined) return false
   const before = attempt((value) => ({ value }), output)?.value
   if (isDeepStrictEqual(before, after)) return true
-  const hasEvidence = isOnlyNormalized(before, after) || hasAddedValue(before, after) ||
-    hasConvertedValue(before, after, parse)
-  if (!hasEvidence) return false
+  const isConverted = hasConvertedValue(before, after, parse)
+  if (!isConverted && !isOnlyNormalized(before, after) && !hasAddedValue(before, after)) {
+    return false
+  }
+  const isLossless = !hasLostValue(before, after)
   const repeated = attempt(parse, after)
-  // The schema rejects its own result as an input, but has accepted the info.
-  if (repeated === undefined) return true
-  // Otherwise the transforms must be harmless to an output: they lose nothing, and can be repeated.
-  return !hasLostValue(before, after) && isDeepStrictEqual(repeated.value, after)
+  // If the schema accepts its own result, the transforms must be harmless to an output.
+  if (repeated !== undefined) return isLossless && isDeepStrictEqual(repeated.value, after)
+  // A rejection alone proves nothing: a schema for whole cents accepts an output of 12, and rejects
+  // the 0.12 that it makes of it.
+  return isLossless || isConverted || hasRemovedRequiredField(info, after, parse)
 }
 
 /** Whether the transforms change the type of a value, so that their result is no valid input. */
@@ -104,6 +107,20 @@ function isJsonOf (text: string, value: unknown): boolean {
 
 function hasAddedValue (before: unknown, after: unknown): boolean {
   return somePair(before, after, (from, to) => isAbsent(from) && !isAbsent(to))
+}
+
+function hasRemovedRequiredField (info: unknown, after: unknown, parse: Parse): boolean {
+  return attempt(parse, omitRemovedFields(info, after)) === undefined
+}
+
+/** Copies `before` without the fields that `after` lacks. */
+function omitRemovedFields (before: unknown, after: unknown): unknown {
+  if (Array.isArray(before) && Array.isArray(after)) {
+    return before.map((item, index) => omitRemovedFields(item, after[index]))
+  }
+  if (!isPlainObject(before) || !isPlainObject(after)) return before
+  const kept = Object.entries(before).filter(([key]) => Object.hasOwn(after, key))
+  return mapFields(Object.fromEntries(kept), (field, key) => omitRemovedFields(field, after[key]))
 }
 
 /** Whether a field was removed, or a value replaced by null or by another of the same type. */
