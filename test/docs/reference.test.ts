@@ -2,7 +2,7 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { parse } from 'yaml'
-import { METRICS, PROCEDURE_METRICS } from '../../src/metrics/descriptions.ts'
+import { METRICS, POLLING_METRICS, PROCEDURE_METRICS } from '../../src/metrics/descriptions.ts'
 import * as errors from '../../src/server/errors.ts'
 import type { Rule } from '../../src/server/options/check.ts'
 import {
@@ -134,19 +134,18 @@ void t.test('each documented log message is listed once and exists in src/', asy
 const METRICS_PAGE = readPage('docs/reference/metrics.md')
 
 void t.test('the reference lists exactly the metrics and their labels', (t) => {
-  const namesIn = (cell = ''): string[] =>
-    [...cell.matchAll(/`(\w+)`/g)].map(([, name = '']) => name)
-  const rows = tableUnder('Metrics', METRICS_PAGE).flatMap(([labels, names]) =>
-    namesIn(names).map((name) => ({
-      name: name.replace('websocket_', ''),
+  const rows = [...METRICS_PAGE.matchAll(/^\| .+? \| (`websocket_.+?) \|/gm)]
+    .flatMap(([, cell = '']) => [...cell.matchAll(/`websocket_(\w+)(?:\{([\w,]+)\})?`/g)])
+    .map(([, name = '', labels]) => ({
+      name,
       type: name.endsWith('_total') ? 'counter' : 'gauge',
-      labels: namesIn(labels)
-    })))
+      labels: labels?.split(',') ?? []
+    }))
   const byName = (one: { name?: unknown }, other: { name?: unknown }): number =>
     String(one.name) < String(other.name) ? -1 : 1
   t.strictSame(
     rows.sort(byName),
-    [...METRICS, ...PROCEDURE_METRICS]
+    [...METRICS, ...POLLING_METRICS, ...PROCEDURE_METRICS]
       .map(({ name, type, labels }) => ({ name, type, labels: [...labels] }))
       .sort(byName)
   )

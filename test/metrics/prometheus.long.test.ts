@@ -46,10 +46,10 @@ void t.test('the queries of the manual answer the six questions', { skip }, asyn
     websocket_upgrades_refused_total: /FST_WEBSOCK_ORIGIN_REFUSED/,
     'topk(5,': /"callback":"handleIn"/
   }
-  const queries = Array.from(
-    readPage('docs/deployment/observability.md').matchAll(/```promql\n([^]*?)```/g),
-    ([, query]) => query ?? '')
-  t.ok(queries.length >= 12)
+  const page = readPage('docs/deployment/observability.md')
+  const queries = [...page.matchAll(/```promql\n([^]*?)```/g)]
+    .flatMap(([, block = '']) => block.split('\n\n'))
+  t.equal(queries.length, 9)
   for (const query of queries) {
     const [, wanted = /./] = Object.entries(answers).find(([part]) => query.includes(part)) ?? []
     const isWanted = (series: unknown): boolean => wanted.test(JSON.stringify(series).slice(1, -1))
