@@ -1,15 +1,32 @@
-/** The callbacks through which an engine reports to the library. None of them throws. */
+/**
+ * The callbacks through which an engine reports to the library. None of them throws.
+ *
+ * Calls of `up` and `down` must alternate. If the first attempt to connect fails, call `down` with
+ * the cause before the first `up`.
+ */
 export interface EngineListener {
   /**
-   * Delivers a publication on a topic that the library has subscribed to. It may be one of this
-   * engine's own publications.
+   * Delivers a publication on a topic that the library has subscribed to, and never on another. It
+   * may be one of this engine's own publications, which the library filters out. Do not modify the
+   * payload afterwards.
    */
   receive (topic: string, payload: Uint8Array): void
-  /** Reports that the broker is connected: the engine can subscribe and publish from now on. */
+  /**
+   * Reports that the broker is connected: the engine can subscribe and publish from now on. Call it
+   * even if the broker was already connected at `start`.
+   */
   up (): void
   /**
    * Reports that the broker is disconnected, unreachable or unresponsive. Publications are lost
    * until the next `up`.
+   *
+   * - Detect an unresponsive broker on each of the engine's connections, within 10 s.
+   * - Detect a server that responds but is no longer the right one, such as a demoted primary. Call
+   *   `up` once the right one is connected.
+   * - When a suspended process resumes, either deliver what was published in the meantime or call
+   *   `down`. Other engines must not wait for that process.
+   * - Forget all subscriptions, in the broker's client too. After `up`, the library subscribes to
+   *   the topics that it needs, and does not unsubscribe from others.
    *
    * @param reason The error to log.
    * @param silentMs The time since the last proof that publications arrive. Default 0.
@@ -45,13 +62,23 @@ export interface EngineListener {
  * A pub/sub adapter: carries bytes between the nodes of a cluster through a broker. An engine
  * belongs to one app.
  *
- * docs/reference/custom-engines.md lists the requirements, and the suite `engineConformance` of
- * `fastify-websock/testing/engines` checks them.
+ * - Deliver each publication to every subscribed engine, byte for byte, at most once, and in order
+ *   for one publisher and topic. Payloads are opaque, and may be empty.
+ * - Accept any topic of 1 to 1,040 Unicode characters, including spaces, dots, asterisks and
+ *   newlines. If the broker restricts names, encode them so that two topics never collide.
+ * - Report every failure as a rejection or as the cause of `down`. Never swallow it, or throw it
+ *   into a call of the listener.
+ * - Settle every promise: reject pending calls at `down`, and settle them at `stop`. Beware of
+ *   broker clients that resend unanswered commands, which keeps promises pending and delivers
+ *   twice.
+ *
+ * The library never makes two concurrent calls of `subscribe` or `unsubscribe` for one topic.
+ * docs/reference/custom-engines.md describes the conformance suite that checks this contract.
  */
 export interface Engine {
   /** The name in log entries and stats, such as `redis`. */
   readonly name: string
-  /** The maximum size of one publication in bytes. */
+  /** The maximum size of one publication in bytes: at least 256 KiB. */
   readonly maxPayloadBytes: number
   /**
    * Stores the message history of kept topics. Without it, kept topics deliver live messages only.
@@ -80,12 +107,20 @@ export interface Engine {
   unsubscribe (topic: string): Promise<void>
   /**
    * Publishes. Called only while the broker is connected. Must resolve when the broker has received
-   * the publication, as far as the engine can tell, and reject when it may be lost.
+   * the publication, as far as the engine can tell, and reject when it may be lost. If the broker
+   * sends no acknowledgements, resolve once its client has accepted the payload.
+   *
+   * Do not buffer publications during an outage: the library counts the losses, and an unlimited
+   * queue would leak memory.
+   *
+   * The library does not modify the payload afterwards. The built-in engines also copy what they
+   * write later, so code that calls them directly may reuse its buffer immediately.
    */
   publish (topic: string, payload: Uint8Array): Promise<void>
   /**
-   * Closes everything that `start` opened, but nothing that belongs to the user. Called once, after
-   * all other methods.
+   * Closes everything that `start` opened and removes the engine's event listeners, but leaves a
+   * client of the user open. Called once, after all other methods. Do not call the listener after
+   * it has resolved.
    */
   stop (): Promise<void>
 }
