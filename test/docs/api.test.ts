@@ -87,7 +87,7 @@ void t.test('the reference has no entry for a member that does not exist', async
 void t.test('the reference has an entry for each export', async (t) => {
   const missing = (exports: object, page: string): string[] =>
     Object.keys(exports).filter((name) => name !== 'default' && !entriesOf(page).includes(name))
-  t.strictSame(missing(server, SERVER_API), [])
+  t.strictSame(missing(server, SERVER_API + PROCEDURE_API), [])
   t.strictSame(missing(client, CLIENT_API + OLDER_IDIOMS), [])
 })
 

@@ -23,7 +23,7 @@ const root = resolve(__dirname, '../..')
 /** The blocks that cannot be compiled here, by page and number, and where they are tested. */
 const ELSEWHERE = new Map([
   ['docs/getting-started/tutorial.md 7', 'tutorial.long.test.ts, which applies the diffs first'],
-  ['docs/getting-started/installation.md 2', 'not in CI, as the page says: it needs NestJS'],
+  ['example/recipes/nestjs.md 1', 'not in CI, as the page says: it needs NestJS'],
   ['docs/deployment/multiple-processes.md 2', 'engines/local-log.test.ts; not in Node 20'],
   ['example/recipes/opentelemetry.md 1', 'telemetry/opentelemetry.test.ts runs it'],
   ['example/recipes/opentelemetry.md 2', 'telemetry/opentelemetry.test.ts runs it']

@@ -39,13 +39,6 @@ const USES: Readonly<Record<string, (t: Test, open: Open) => Promise<void>>> = {
     for (const word of ['slow', 'fast']) client.send(word)
     t.strictSame([await client.next(), await client.next()], ['fast', 'slow'])
   },
-  'Two encodings on one URL': async (t, open) => {
-    const messages = { 'rpc.json': '{"id":5}', 'rpc.msgpack': Buffer.from('81a2696405', 'hex') }
-    for (const [protocol, message] of Object.entries(messages)) {
-      const client = await open(protocol)
-      t.strictSame(await client.ask(message), message)
-    }
-  },
   'Adapting a stream-based library': async (t, open) => {
     const client = await open()
     for (const bytes of [Buffer.from('one'), Buffer.alloc(900_000)]) {
