@@ -1,4 +1,5 @@
 export { asyncapi } from './asyncapi.ts'
+export type { ProcedureKind } from '../wire/procedure.ts'
 export type { AsyncApiOptions } from './options.ts'
 export type { BuildLocalReference } from './components.ts'
 export type {

@@ -45,12 +45,12 @@ export type MessageWith<M, F extends string, V> = unknown extends M
     : never
 
 /** The messages that have the ref field `R`, which is optional here: `request` fills it in. */
-type RequestWithRef<M, R extends string> = unknown extends M
+export type RequestWithRef<M, R extends string> = unknown extends M
   ? object
   : M extends unknown ? R extends keyof M ? Omit<M, R> & Partial<Pick<M, R>> : never : never
 
 /** The messages that have the ref field `R`, and so can resolve a request. */
-type ResponseWithRef<M, R extends string> =
+export type ResponseWithRef<M, R extends string> =
   unknown extends M ? unknown : M extends unknown ? R extends keyof M ? M : never : never
 
 /** The result types by kind of request. Empty unless `R` is `ref`, the field that servers read. */
@@ -59,17 +59,9 @@ export type Replies<C, R = 'ref'> = R extends 'ref'
   : {}
 
 /** The messages of the kinds in `replies`. `V` is inferred as the kind of the given message. */
-type RequestOf<M, F extends string, Kinds, V> = [Kinds] extends [never]
+export type RequestOf<M, F extends string, Kinds, V> = [Kinds] extends [never]
   ? never
   : MessageWith<M, F, Kinds> & { readonly [K in F]: V } & { readonly ref?: string | number }
-
-/** The messages that `request` accepts. */
-export type RequestMessage<C extends ClientContract, F extends string, R extends string, V> =
-  RequestWithRef<Outgoing<C>, R> | RequestOf<Outgoing<C>, F, keyof Replies<C, R>, V>
-
-/** What `request` resolves with for a message of the kind `V`. */
-export type RequestResult<C extends ClientContract, R extends string, V> =
-  ResponseWithRef<Incoming<C>, R> | Replies<C, R>[V & keyof Replies<C, R>]
 
 /** The result types by kind of join. */
 export type Joins<C> = C extends { readonly Joins: infer P } | { readonly joins: infer P } ? P : {}
