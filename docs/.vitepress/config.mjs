@@ -29,7 +29,7 @@ export default defineConfig({
     nav: [
       { text: 'Tutorial', link: '/getting-started/tutorial' },
       { text: 'Guides', link: '/guides/procedures' },
-      { text: 'API', link: '/reference/cheatsheet' }
+      { text: 'API', link: '/reference/procedures' }
     ],
     sidebar: buildSidebar(),
     outline: [2, 3]

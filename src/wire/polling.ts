@@ -1,6 +1,15 @@
 /*
  * Long polling carries the frames of RFC 6455 in HTTP bodies. Every request is a POST to the URL of
- * the route. ../server/polling/PROTOCOL.md specifies the commands in its body.
+ * the route. Its body is a command, which `send` follows with a line feed and bytes.
+ *
+ * | command                 | body of a 200 response                          |
+ * | ----------------------- | ----------------------------------------------- |
+ * | `probe`                 | empty                                           |
+ * | `open <subprotocols>`   | `<token> <subprotocol>`                         |
+ * | `poll <token> <offset>` | the server's bytes from that offset, maybe none |
+ * | `send <token> <offset>` | empty                                           |
+ *
+ * Offsets count bytes from the start of the connection, so `poll` and `send` are safe to repeat.
  */
 
 /**
