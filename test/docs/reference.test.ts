@@ -134,8 +134,7 @@ void t.test('each documented log message is listed once and exists in src/', asy
 const METRICS_PAGE = readPage('docs/reference/metrics.md')
 
 void t.test('the reference lists exactly the metrics and their labels', (t) => {
-  const rows = [...METRICS_PAGE.matchAll(/^\| .+? \| (`websocket_.+?) \|/gm)]
-    .flatMap(([, cell = '']) => [...cell.matchAll(/`websocket_(\w+)(?:\{([\w,]+)\})?`/g)])
+  const rows = [...METRICS_PAGE.matchAll(/^ {2}- `websocket_(\w+)(?:\{([\w,]+)\})?`$/gm)]
     .map(([, name = '', labels]) => ({
       name,
       type: name.endsWith('_total') ? 'counter' : 'gauge',
