@@ -109,3 +109,30 @@ void t.test('applies all valibot transforms to an info in its input form', async
     [{ at: new Date(0), price: 12 }]
   )
 })
+
+/** Its own results are no integers, so the schema rejects them as inputs. */
+const cents = z.number().int()
+const flagged = z.strictObject({ price: cents }).transform(({ price }) =>
+  price < 500 ? { price: price / 100, isCheap: true } : { price: price / 100 })
+const badged = z.object({ price: cents }).transform(({ price }) =>
+  ({ price: price / 100, badge: price < 500 ? 'cheap' : null }))
+const renamed = z.object({ id: z.string(), price: cents }).transform(({ id, price }) =>
+  ({ sku: id, price: price / 100 }))
+
+void t.test('an output without an optional field is delivered as published', async (t) => {
+  const published = [{ offers: [{ price: 12 }] }]
+  t.strictSame(await relay(t, z.object({ offers: z.array(flagged) }), published), published)
+})
+
+void t.test('an output with a null field is delivered as published', async (t) => {
+  const published = [{ price: 12, badge: null }]
+  t.strictSame(await relay(t, badged, published), published)
+})
+
+void t.test('an input whose required field is renamed is transformed', async (t) => {
+  const published = [{ offers: [{ id: 'a', price: 1250 }] }]
+  t.strictSame(
+    await relay(t, z.object({ offers: z.array(renamed) }), published),
+    [{ offers: [{ sku: 'a', price: 12.5 }] }]
+  )
+})
