@@ -1,7 +1,7 @@
 import type { WireAck } from '../wire/procedure.ts'
 import type { StreamOptions, StreamReference } from './api-types.ts'
 import { requireTarget, sendCall, type Target } from './call.ts'
-import type { Fields, JoinHooks } from './internals.ts'
+import type { Fields, Receiver } from './internals.ts'
 import { createRef } from './ref.ts'
 import { abortReason } from './requests.ts'
 
@@ -37,7 +37,7 @@ export function readStream<Input, Message> (
 }
 
 /** One call of a stream. It buffers the messages, and acknowledges those that the loop has read. */
-class StreamReader implements JoinHooks {
+class StreamReader implements Receiver {
   readonly #target: Target
   readonly #options: StreamOptions
   readonly #window: number
@@ -102,17 +102,17 @@ class StreamReader implements JoinHooks {
   disconnected (): void {}
 
   #start (input: unknown): void {
-    const { joins } = this.#target.client
+    const { receivers } = this.#target.client
     const { timeoutMs = Infinity } = this.#options
     const options = { signal: this.#cancelled.signal, timeoutMs }
     const fields = { kind: 'stream', ref: this.#ref, window: this.#window } as const
     const settle = (outcome: { error?: unknown }): void => {
       this.#outcome = outcome
-      joins.delete(this)
+      receivers.delete(this)
       this.#wake?.()
     }
 
-    joins.add(this)
+    receivers.add(this)
     sendCall(this.#target, input, options, fields)
       .then(() => settle({}), (error: unknown) => settle({ error }))
   }

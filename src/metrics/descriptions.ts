@@ -79,7 +79,7 @@ export const METRICS: readonly Metric[] = [
     ({ routes }) => entriesOf(routes).flatMap(([route, { requests = {} }]) =>
       entriesOf(requests).flatMap(([kind, statuses]) => samplesOf(statuses, route, kind)))),
   joinMetric('joins', 'Active joins', ({ active }) => active),
-  joinMetric('joins_ended_total', 'Ended joins, by reason: left, revoked, closed',
+  joinMetric('joins_ended_total', 'Ended joins, by reason: left, completed, revoked, closed',
     ({ ended }) => ended, 'reason'),
   metric('topics', 'Topics with subscribers', [], ({ topics }) => [[topics]]),
   metric('subscriptions', 'Subscriptions to topics', [],

@@ -2,7 +2,7 @@ import { BUSY } from '../../wire/polling.ts'
 import type { EventLoop, TimerHandle } from '../event-loop.ts'
 import { GrowingBuffer } from '../protocol/growing-buffer.ts'
 import { MAX_BODY_BYTES, TOO_LARGE, TOO_SLOW, UNAVAILABLE } from './command.ts'
-import type { Exchange } from './exchange.ts'
+import type { HttpExchange } from './http-exchange.ts'
 
 /** How long a body may take to arrive. The largest one needs 3.3 kB per second. */
 const UPLOAD_TIMEOUT_MS = 20_000
@@ -12,7 +12,7 @@ const MAX_UPLOADING_BYTES = 16 * 1024 * 1024
 const UPLOAD_OVERHEAD_BYTES = 4096
 
 interface Upload {
-  readonly exchange: Exchange
+  readonly exchange: HttpExchange
   readonly body: GrowingBuffer
   readonly timer: TimerHandle
 }
@@ -29,7 +29,7 @@ export class Uploads {
   }
 
   /** Calls `onBody` with the complete body, unless the request is rejected or aborted. */
-  read (exchange: Exchange, onBody: (body: Buffer) => void): void {
+  read (exchange: HttpExchange, onBody: (body: Buffer) => void): void {
     const { request } = exchange
     if (Number(request.headers['content-length']) > MAX_BODY_BYTES) {
       return exchange.interrupt(TOO_LARGE)

@@ -60,7 +60,7 @@ export class JoinHandle implements JoinMethods {
 
   onEnded (): void { this.#subscriber.release(this.#call) }
 
-  /** Returns true if a clean end must wait for the reply or for held messages. */
+  /** Returns true if a clean end must wait for the reply or for buffered messages. */
   delaysEnd (): boolean { return this.#subscriber.delaysEnd(this.#call) }
 
   /** Resolves when the stored messages of its kept topic are sent. Undefined without one. */

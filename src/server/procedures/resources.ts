@@ -2,7 +2,7 @@ import type { ProcedureKind } from '../../wire/procedure.ts'
 import type { MessageGroup } from '../connection/requests/protocol.ts'
 import { getOrAdd } from '../maps.ts'
 import { CleanupQueue } from './cleanup-queue.ts'
-import type { HeldBytes } from './held-messages.ts'
+import type { BufferedBytes } from './buffered-messages.ts'
 import { Listeners } from './listeners.ts'
 import type { CallsOwner } from './owner.ts'
 import { Slots } from './slots.ts'
@@ -10,10 +10,10 @@ import { ProcedureSubscriber } from './subscriber.ts'
 import { WaitingInputs } from './waiting-inputs.ts'
 
 /** The parts that the calls of one connection share. Each is created on first use. */
-export class CallResources implements HeldBytes {
+export class CallResources implements BufferedBytes {
   readonly connection: CallsOwner
   /** The size of the messages that wait for the reply of a join. */
-  heldBytes = 0
+  bufferedBytes = 0
   #subscribers: Map<MessageGroup, ProcedureSubscriber> | undefined
   #listeners: Listeners | undefined
   #cleanups: CleanupQueue | undefined

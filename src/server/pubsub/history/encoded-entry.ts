@@ -7,8 +7,8 @@ import { decodeEnvelope } from '../broker/envelope.ts'
  */
 export type FinishMessage<Prepared> = (position: string | undefined, tag?: string) => Prepared
 
-/** A route. Its connections share each prepared message. */
-export interface KeptRoute<Prepared> {
+/** The followers of a route, or of one of its procedures. They share each prepared message. */
+export interface KeptGroup<Prepared> {
   /**
    * Serializes a message that still lacks the position in `field`. Throws if the route cannot send
    * it. Undefined for a route without a `send` schema.
@@ -43,13 +43,13 @@ export class EncodedEntry<Prepared> {
   constructor (
     feed: EncodingFeed,
     entry: LogEntry,
-    route: KeptRoute<Prepared>,
+    group: KeptGroup<Prepared>,
     finish?: FinishMessage<Prepared>
   ) {
     this.#feed = feed
     this.#id = entry.id
     this.#finish = finish ?? this.#attempt(() =>
-      route.prepareWith?.(decodeEnvelope(entry.payload)?.body, feed.config.field))
+      group.prepareWith?.(decodeEnvelope(entry.payload)?.body, feed.config.field))
   }
 
   /** Returns the message for one cursor, or undefined if the route cannot send it. */

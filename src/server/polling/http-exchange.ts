@@ -4,7 +4,7 @@ import type { EventLoop, TimerHandle } from '../event-loop.ts'
 import type { PollingCounters } from '../telemetry/telemetry.ts'
 
 /** What an exchange needs from the app. */
-export interface ExchangeContext {
+export interface HttpExchangeContext {
   readonly loop: EventLoop
   readonly counters: PollingCounters
   readonly isDraining: () => boolean
@@ -15,16 +15,16 @@ const NOT_CACHEABLE = 'no-store, no-transform'
 const PRINTABLE = /^[!-~]+$/
 
 /** One HTTP request and its response. */
-export class Exchange {
+export class HttpExchange {
   readonly request: IncomingMessage
   /** Called when `hasEnded` becomes true. */
   onEnd: (() => void) | undefined
   readonly #response: ServerResponse
-  readonly #app: ExchangeContext
+  readonly #app: HttpExchangeContext
   #timer: TimerHandle | undefined
   #hasEnded = false
 
-  constructor (request: IncomingMessage, response: ServerResponse, app: ExchangeContext) {
+  constructor (request: IncomingMessage, response: ServerResponse, app: HttpExchangeContext) {
     this.request = request
     this.#response = response
     this.#app = app

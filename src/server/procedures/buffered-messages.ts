@@ -4,18 +4,18 @@ import type { Subscriptions } from '../connection/requests/subscriptions.ts'
 import { FST_WEBSOCK_MESSAGES_MISSED } from '../errors.ts'
 import type { PreparedMessage } from '../transport/prepared-message.ts'
 
-/** Each held message needs a few objects, so the limit must bound tiny messages too. */
+/** Each buffered message needs a few objects, so the limit must bound tiny messages too. */
 const MIN_BYTES_PER_MESSAGE = 64
 
 /** The topic of a broadcast, or the join of `call.send`. */
 export type Recipient = string | Scope
 
-/** The one count for `maxBufferedBytes`, which all `HeldMessages` of a connection share. */
-export interface HeldBytes {
-  heldBytes: number
+/** The one count for `maxBufferedBytes`, which all `BufferedMessages` of a connection share. */
+export interface BufferedBytes {
+  bufferedBytes: number
 }
 
-interface Held {
+interface Buffered {
   readonly message: PreparedMessage
   readonly to: Recipient
   readonly bytes: number
@@ -23,43 +23,44 @@ interface Held {
 
 /**
  * Buffers the messages of one procedure that must follow the reply of a join. Two joins of one
- * topic share each frame, so it is held while either has no reply.
+ * topic share each frame, so it is buffered while either has no reply.
  */
-export class HeldMessages {
+export class BufferedMessages {
   readonly #connection: ConnectionCore
   readonly #subscriptions: Subscriptions
-  readonly #total: HeldBytes
+  readonly #total: BufferedBytes
   /** The joins whose handler has started, and that have no reply yet. */
   readonly #joining = new Set<Scope>()
-  /** The joins whose clean end waits for their reply, or for held messages. */
+  /** The joins whose clean end waits for their reply, or for buffered messages. */
   readonly #finishing = new Set<Scope>()
-  #held: Held[] = []
+  #buffered: Buffered[] = []
   #isOverflowPending = false
 
-  constructor (connection: ConnectionCore, subscriptions: Subscriptions, total: HeldBytes) {
+  constructor (connection: ConnectionCore, subscriptions: Subscriptions, total: BufferedBytes) {
     this.#connection = connection
     this.#subscriptions = subscriptions
     this.#total = total
   }
 
-  /** True if no join is waiting for its reply. Nothing is held then. */
+  /** True if no join is waiting for its reply. Nothing is buffered then. */
   get isIdle (): boolean { return this.#joining.size === 0 }
 
   awaitReply (join: Scope): void { this.#joining.add(join) }
 
   /** Buffers a message. Returns false if the caller must send it now. */
-  hold (message: PreparedMessage, to: Recipient): boolean {
+  buffer (message: PreparedMessage, to: Recipient): boolean {
     if (this.#blockersOf(to).length === 0) return false
     const bytes = Math.max(message.frame(undefined).length, MIN_BYTES_PER_MESSAGE)
-    this.#held.push({ message, to, bytes })
-    this.#total.heldBytes += bytes
-    if (this.#total.heldBytes > this.#connection.limits.maxBufferedBytes) this.#overflow(to)
+    this.#buffered.push({ message, to, bytes })
+    this.#total.bufferedBytes += bytes
+    if (this.#total.bufferedBytes > this.#connection.limits.maxBufferedBytes) this.#overflow(to)
     return true
   }
 
   /** Returns true if the clean end of a join must wait. Its `finish` is then called again. */
   delaysEnd (join: Scope): boolean {
-    const mustWait = this.#joining.has(join) || this.#held.some(({ to }) => this.#isFor(join, to))
+    const mustWait =
+      this.#joining.has(join) || this.#buffered.some(({ to }) => this.#isFor(join, to))
     if (mustWait) this.#finishing.add(join)
     return mustWait
   }
@@ -67,15 +68,15 @@ export class HeldMessages {
   /** Sends or discards what waited for a join, because that has got its reply or has ended. */
   release (join: Scope): void {
     this.#joining.delete(join)
-    const all = this.#held
-    this.#held = []
-    for (const held of all) {
-      const { to } = held
+    const all = this.#buffered
+    this.#buffered = []
+    for (const buffered of all) {
+      const { to } = buffered
       const isWanted = typeof to === 'string' ? this.#subscriptions.has(to) : !to.hasEnded
-      if (isWanted && this.#blockersOf(to).length > 0) this.#held.push(held)
+      if (isWanted && this.#blockersOf(to).length > 0) this.#buffered.push(buffered)
       else {
-        this.#total.heldBytes -= held.bytes
-        if (isWanted) this.#connection.transport.queue.broadcast(held.message)
+        this.#total.bufferedBytes -= buffered.bytes
+        if (isWanted) this.#connection.transport.queue.broadcast(buffered.message)
       }
     }
     for (const each of [...this.#finishing]) if (this.#finishing.delete(each)) each.finish()
@@ -83,7 +84,7 @@ export class HeldMessages {
 
   /**
    * A join that is ending has lost its topics, and runs application code before `release`. It
-   * blocks everything meanwhile, so that what this code sends cannot overtake the held messages.
+   * blocks everything meanwhile, so that what this code sends cannot overtake the buffer.
    */
   #blockersOf (to: Recipient): Scope[] {
     return [...this.#joining].filter((join) => join.hasEnded || this.#isFor(join, to))
