@@ -213,7 +213,7 @@ export interface DescribedProcedure {
   readonly message?: object | undefined
   /** The schema of `data` by error code, including the errors of its builder. */
   readonly errors: Readonly<Record<string, object>>
-  /** The description of its call in the document, which `transform` can add. */
+  /** The procedure's `description`, which the document has on its call. */
   readonly description?: string | undefined
 }
 
