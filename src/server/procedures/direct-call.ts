@@ -7,7 +7,7 @@ import { ReplyError, type ReplyProblem } from '../../wire/reply.ts'
 import { logCallbackFailure } from '../connection/log.ts'
 import { checkAppendable } from '../connection/membership.ts'
 import type { Topics } from '../connection/ports.ts'
-import { toReplyError } from '../connection/requests/problem.ts'
+import { describeFailure, toReplyError } from '../connection/requests/problem.ts'
 import { FST_WEBSOCK_CANCELLED } from '../errors.ts'
 import { ignoreRejection } from '../foreign-value.ts'
 import type { AppendOptions } from '../handler/topic-context.ts'
@@ -17,7 +17,7 @@ import { CallScope } from './call-scope.ts'
 import type { CompiledProcedure } from './compiled.ts'
 import { DeclaredError, type CallSource } from './context.ts'
 import { problemOfInput } from './parse.ts'
-import { runSteps, toAsyncIterable } from './steps.ts'
+import { isAbort, runSteps, toAsyncIterable } from './steps.ts'
 import { RESOLVED } from './subscriber.ts'
 
 /** The options of one call from `createCaller`. */
@@ -33,6 +33,7 @@ export interface DirectCallOwner {
   readonly server: FastifyInstance
   readonly log: FastifyBaseLogger
   readonly topics: Pick<Topics, 'append'>
+  readonly mapError?: (error: unknown) => unknown
   state: unknown
 }
 
@@ -46,6 +47,7 @@ export class DirectCall extends CallScope implements CallSource {
   readonly #owner: DirectCallOwner
   readonly #givenSignal: AbortSignal | undefined
   #key: string | undefined
+  #invalidInput: ReplyError | undefined
   #appends: Array<Promise<unknown>> | undefined
   #runningCleanups: Promise<void> | undefined
 
@@ -106,7 +108,9 @@ export class DirectCall extends CallScope implements CallSource {
     const frame = acceptsDates ? markDates({ input: given }, true) : { input: given }
     const input = checkInput(decode(JSON.stringify(frame)).input)
     if (input instanceof Mismatch) {
-      throw input.hasThrown ? input.cause : this.#toReplyError(problemOfInput(input))
+      if (input.hasThrown) throw input.cause
+      this.#invalidInput = this.#toReplyError(problemOfInput(input))
+      throw this.#invalidInput
     }
     return runSteps(this, input, this.#owner.state)
   }
@@ -123,12 +127,26 @@ export class DirectCall extends CallScope implements CallSource {
     while (this.#appends?.length) await Promise.all(this.#appends.splice(0))
   }
 
-  /** A declared error becomes what a client would get. Any other stays, for Fastify to handle. */
+  /** A declared error becomes what a client would get. Any other stays, unless it is mapped. */
   #fail (error: unknown): unknown {
+    const isAborted = this.reason !== undefined && isAbort(error, this.reason)
     this.end(error ?? null)
-    if (!(error instanceof DeclaredError)) return error
-    const frame = this.procedure.encoder.error(null, toReplyError(error), error)
-    return this.#toReplyError(decode(frame.data).error as ReplyProblem)
+    if (error instanceof DeclaredError) {
+      const frame = this.procedure.encoder.error(null, toReplyError(error), error)
+      return this.#toReplyError(decode(frame.data).error as ReplyProblem)
+    }
+    return isAborted || error === this.#invalidInput ? error : this.#applyMapError(error)
+  }
+
+  /** Returns what a client would get for a replaced error, with the original as its `cause`. */
+  #applyMapError (error: unknown): unknown {
+    const { problem, mapped, errors: [, thrownByMapError] } = describeFailure(error, this.#owner)
+    if (Object.is(mapped, error)) return error
+    if (thrownByMapError !== undefined) {
+      logCallbackFailure(() => this.log, thrownByMapError, 'mapError', this.procedure.path)
+    }
+    const cause = { value: error, writable: true, configurable: true }
+    return Object.defineProperty(this.#toReplyError(problem), 'cause', cause)
   }
 
   #toReplyError (problem: ReplyProblem): ReplyError {
