@@ -9,10 +9,12 @@ const { tmpdir } = require('node:os')
 const { join } = require('node:path')
 const corrected = require('../test/released/corrected.js')
 const releases = require('../test/released/releases.json')
+const unportable = require('../test/released/unportable.js')
 const { checkOut } = require('./released/checkout.js')
 const { filesBelow, filesDiffer, findPrograms, testDiffers } = require('./released/selection.js')
 
 const ROOT = join(__dirname, '..')
+const NODE_MAJOR = parseInt(process.versions.node)
 const options = parseOptions(process.argv.slice(2))
 
 void main()
@@ -20,8 +22,10 @@ void main()
 async function main () {
   const folder = fs.mkdtempSync(join(tmpdir(), 'fastify-websock-released-'))
   try {
-    const checkouts = releases.map((entry) => ({ ...entry, tree: join(folder, entry.commit) }))
-    for (const { commit, tree } of checkouts) checkOut(commit, tree)
+    // A release is compared with the later ones, which come first in the list.
+    const checkouts = releases.slice(0, releases.findLastIndex(isSelected) + 1)
+      .map((entry) => ({ ...entry, tree: join(folder, entry.commit) }))
+    for (const checkout of checkouts) checkOut(checkout)
     const passes = await checkAll(checkouts)
     process.exitCode = passes.includes(false) ? 1 : 0
   } finally {
@@ -36,14 +40,20 @@ function parseOptions (args) {
   }
   return {
     version,
-    withHelpers: args.includes('--all'),
+    all: args.includes('--all'),
     tapArgs: args.filter((arg) => arg !== '--all' && !arg.startsWith('--release='))
   }
 }
 
+/** Without options, only the latest release runs. */
+function isSelected ({ version }) {
+  if (options.version !== undefined) return version === options.version
+  return options.all || version === releases[0].version
+}
+
 /** Compiles in the background while the tests run. Returns whether each step passed. */
 async function checkAll (checkouts) {
-  const selected = checkouts.filter(({ version }) => version === (options.version ?? version))
+  const selected = checkouts.filter(isSelected)
   const enqueue = createQueue()
   const examples = selected.map((checkout) => enqueue(() => compileExample(checkout)))
   const compiled = selected
@@ -75,20 +85,21 @@ function runOwnTests () {
 
 /** Runs the tests that differ from their copies in the current tree and in the later releases. */
 async function runTests (checkout, later) {
-  const { version, tree, tests = findPrograms(tree) } = checkout
+  const { version, tree, internals, tests = findPrograms(tree, internals) } = checkout
   const files = tests.filter((file) =>
-    testDiffers(tree, file, ROOT, options) &&
+    testDiffers(tree, file, ROOT, { withHelpers: options.all }) &&
     later.every((other) => testDiffers(tree, file, other.tree, { withHelpers: false })))
   const title = `${nameOf(checkout)}: ${files.length} of ${tests.length} test files`
-  if (files.length > 0) return await run(title, tree, tapCommand(files), withoutCorrected(version))
+  if (files.length > 0) return await run(title, tree, tapCommand(files), withoutSkipped(version))
   console.log(`# ${title}`)
   return true
 }
 
-/** Returns the environment variables that make tap skip the corrected tests of a release. */
-function withoutCorrected (version) {
-  const patterns = Object.values(corrected).flatMap(Object.entries)
+/** Returns the environment variables that make tap skip corrected and unportable tests. */
+function withoutSkipped (version) {
+  const patterns = [corrected, unportable].flatMap(Object.values).flatMap(Object.entries)
     .filter(([, { releases }]) => releases.includes(version))
+    .filter(([, { fromNode = 0 }]) => NODE_MAJOR >= fromNode)
     .map(([title]) => title.replace(/[$()*+./?[\\\]^{|}]/g, '\\$&'))
   return patterns.length > 0 ? { TAP_GREP: `^(${patterns.join('|')})$`, TAP_INVERT: '1' } : {}
 }

@@ -11,7 +11,7 @@ const LOADER = 'test/helpers/transpile.cjs'
  * Creates the folder `tree` with the tests, example and docs of a commit, and the current version
  * of everything else.
  */
-function checkOut (commit, tree) {
+function checkOut ({ version, commit, tree }) {
   fs.mkdirSync(tree)
   for (const name of fs.readdirSync(ROOT)) {
     if (/^(\..*|node_modules|test|example|docs|\w+\.md)$/.test(name)) continue
@@ -21,6 +21,8 @@ function checkOut (commit, tree) {
   extract(commit, tree, ['test', 'example', 'docs', ':(glob)*.md', ...entryOf(commit)])
   // The current loader starts a test faster than earlier ones.
   fs.copyFileSync(join(ROOT, LOADER), join(tree, LOADER))
+  const hook = JSON.stringify(join(__dirname, 'accept-additions.js'))
+  fs.appendFileSync(join(tree, LOADER), `require(${hook}).acceptAdditions('${version}')\n`)
   fs.symlinkSync(join(ROOT, 'node_modules'), join(tree, 'node_modules'))
 }
 

@@ -7,21 +7,28 @@ const { dirname, join } = require('node:path')
 const ENTRIES = new Set([
   'index', 'client/index', 'testing/index', 'testing/engines/index', 'metrics/index',
   'asyncapi/index', 'engines/redis-engine', 'engines/nats-engine', 'engines/local-engine',
-  'engines/postgres-engine'
+  'engines/postgres-engine', 'client/polling/index', 'react/index'
 ].map((name) => `src/${name}.ts`))
 // The test helpers of 0.4.0 also import these utilities of the test kit. Without this exception,
 // every test that opens a connection would count as a test of internals, and would not run.
 const TEST_UTILITIES = new Set(['src/testing/changes.ts', 'src/testing/engines/node.ts'])
 // These test docs, size budgets and layout, which are not promises to programs.
-const NOT_PROGRAMS = /^test\/((docs|packaging|types|hostile|released)\/|client\/size\.|[^/]+$)/
+const NOT_PROGRAMS = [
+  /^test\/(docs|packaging|types|hostile|released)\//,
+  /^test\/(client\/size|react\/bundling|[^/]+)\.test\.ts$/
+]
 const SLOW = /\.(long|campaign|hand)\.test\.ts$/
 
-/** Lists the fast tests of a tree that import only public entries. */
-function findPrograms (tree) {
-  const isPublic = (name) =>
-    !name.startsWith('src/') || ENTRIES.has(name) || TEST_UTILITIES.has(name)
+/**
+ * Lists the fast tests of a tree that import only public entries, and the `internals` with which
+ * its helpers set up a test, such as a manual clock.
+ */
+function findPrograms (tree, internals = []) {
+  const allowed = new Set([...ENTRIES, ...TEST_UTILITIES, ...internals])
+  const isPublic = (name) => !name.startsWith('src/') || allowed.has(name)
   return filesBelow(tree, 'test')
-    .filter((file) => file.endsWith('.test.ts') && !SLOW.test(file) && !NOT_PROGRAMS.test(file))
+    .filter((file) => file.endsWith('.test.ts') && !SLOW.test(file))
+    .filter((file) => !NOT_PROGRAMS.some((pattern) => pattern.test(file)))
     .filter((file) => reachedFrom(tree, file).every(isPublic))
 }
 

@@ -4,23 +4,9 @@
  * Released tests whose expected result was wrong, by file and top-level title, with the reason.
  * `npm run test:released` skips each in the `releases` that it names, and runs it in all others.
  * Correcting one assertion skips the whole test, so the current version of that test must keep the
- * others. A deliberate change of behaviour does not belong here, because released behaviour stays.
+ * others. CONTRIBUTING.md defines a correction, and nothing else belongs here.
  */
 module.exports = {
-  'test/asyncapi/page-browser.test.ts': {
-    'a whole chat works in the console': {
-      releases: ['0.2.0'],
-      reason: 'it pins the labels of the console, which were unclear'
-    },
-    'a Gossip login works in the console': {
-      releases: ['0.2.0'],
-      reason: 'it pins the labels of the console, which were unclear'
-    },
-    'the page can be searched and used by keyboard, and fits a phone': {
-      releases: ['0.2.0'],
-      reason: 'it pins the labels of the console, which were unclear'
-    }
-  },
   'test/asyncapi/schemas.test.ts': {
     'zod: received messages have the input type, sent ones the output': {
       releases: ['0.4.0'],
@@ -36,12 +22,6 @@ module.exports = {
     'a message that cannot be encoded throws, and is not sent': {
       releases: ['0.4.0'],
       reason: 'it expects a Buffer to throw, which broke programs for 0.3.0'
-    }
-  },
-  'test/connection/heartbeat.test.ts': {
-    'an open connection has no timer': {
-      releases: ['0.2.0', '0.3.0'],
-      reason: 'it finds timers of the server by the folders of the source'
     }
   },
   'test/connection/task-order.test.ts': {
@@ -81,12 +61,6 @@ module.exports = {
       reason: 'it expects a Buffer to close with 1011, which broke programs for 0.3.0'
     }
   },
-  'test/plugin/registration.test.ts': {
-    'routes work beside a second copy of the library in the process': {
-      releases: ['0.2.0', '0.3.0'],
-      reason: 'it finds the copy by the path of a source file'
-    }
-  },
   'test/pubsub/cluster.test.ts': {
     'presence while a node is cut off, and after its return': {
       releases: ['0.2.0', '0.3.0'],
@@ -110,12 +84,6 @@ module.exports = {
     'what a kept topic cannot do is a coded error': {
       releases: ['0.3.0', '0.4.0'],
       reason: 'a second `keep` for one topic threw, which closed its connections until a restart'
-    }
-  },
-  'test/pubsub/kept-outages.test.ts': {
-    'flushes many topics in linear time after the broker has flapped': {
-      releases: ['0.5.0'],
-      reason: 'its way of counting made the count depend on the speed of the machine'
     }
   },
   'test/requests/validation.test.ts': {

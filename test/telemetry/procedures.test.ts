@@ -64,7 +64,7 @@ function collect<Message> (t: Test, name: string): Message[] {
 
 void t.test('counts calls and server failures by procedure', async (t) => {
   const { client, stats } = await start(t)
-  t.strictSame(stats().procedures?.['cards.get'], {
+  t.hasStrict(stats().procedures?.['cards.get'], {
     kind: 'query', active: 0, calls: 0, failures: 0, ms: 0
   })
   await client.askJson({ $call: 'cards.get', ref: 1, input: 5 })

@@ -1,0 +1,39 @@
+'use strict'
+
+// What a later version may add without breaking a program. Released tests ignore it.
+
+/**
+ * The objects that may gain members, each recognized by what a test expects. A new member needs no
+ * entry here. Records of counts, such as the statuses of a request, must still match exactly.
+ */
+const GROWING_TYPES = {
+  WebsockStats: having('upgradesPending', 'routes'),
+  RouteStats: having('connections', 'accepted', 'refused'),
+  'CallbackStats, ProcedureStats': having('calls', 'failures', 'ms'),
+  JoinStats: having('active', 'ended'),
+  'JoinStats.ended': having('left', 'revoked', 'closed'),
+  KeptStats: having('followers', 'recovered', 'missed'),
+  PresenceStats: having('here', 'elsewhere', 'nodes'),
+  EngineStats: having('connected', 'ready', 'outages'),
+  PollingStats: having('responses', 'relayed'),
+  WatchedStats: having('count', 'first'),
+  WatchedConnection: having('id', 'route', 'letters'),
+  'a log entry': having('level', 'msg'),
+  'a message of a diagnostics channel': having('id', 'route', 'server'),
+  ClientState: ({ status }) => ['connecting', 'open', 'waiting', 'closed'].includes(status),
+  'JoinState, StreamState': having('status', 'value', 'error')
+}
+
+/**
+ * New log messages, by the version that adds them. List one here only if a released test sees it,
+ * because it expects an exact list of entries.
+ */
+const NEW_LOG_MESSAGES = {
+  '0.7.0': [/`info` schema of .* has a transform/]
+}
+
+function having (...names) {
+  return (expected) => names.every((name) => Object.hasOwn(expected, name))
+}
+
+module.exports = { GROWING_TYPES, NEW_LOG_MESSAGES }

@@ -1,0 +1,26 @@
+import t from 'tap'
+
+// tap compares with this package. `t.strictSame` below is the same function.
+const { strict } = require('tcompare')
+
+require('../../scripts/released/accept-additions.js').acceptAdditions('0.6.0')
+
+const STATS = { kind: 'query', active: 0, calls: 1, failures: 0, ms: 0 }
+
+void t.test('a released test accepts new members of stats and of the client state', async (t) => {
+  t.strictSame({ 'cards.get': { ...STATS, timeouts: 0 } }, { 'cards.get': STATS })
+  t.strictSame([{ status: 'open', isStale: false }], [{ status: 'open' }])
+})
+
+void t.test('a released test still notices every other difference', async (t) => {
+  const { ms, ...withoutMs } = STATS
+  for (const [name, found, wanted] of [
+    ['a changed member', { ...STATS, ms: ms + 1, timeouts: 0 }, STATS],
+    ['a removed member', { ...withoutMs, timeouts: 0 }, STATS],
+    ['another state', [{ status: 'open' }, { status: 'open' }], [{ status: 'open' }]],
+    ['another status of a request', { 200: 1, 500: 1 }, { 200: 1 }],
+    ['a field that was not stripped', { name: 'ann', password: 'x' }, { name: 'ann' }]
+  ] as const) {
+    t.equal(strict(found, wanted).match, false, name)
+  }
+})
