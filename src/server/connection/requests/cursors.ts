@@ -58,7 +58,7 @@ export class Cursors extends Holdings<Following> {
   /** Returns the `$topic` of a join's cursor, if it has one. */
   tagOf (join: Scope): string | undefined { return this.heldBy(join)[0]?.value.tag }
 
-  /** Lets the cursors of a request replace the earlier ones of their topics. */
+  /** Lets a request's cursors replace the earlier ones of their topics. Only for replies/. */
   takeOver (request: Scope): void {
     for (const holding of this.heldBy(request)) {
       const wasFollowed = this.find(this.#own, holding.key) !== undefined

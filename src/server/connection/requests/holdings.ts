@@ -68,7 +68,10 @@ export abstract class Holdings<Value> {
     this.onReleased(holding)
   }
 
-  /** Gives a holding to another scope. If that holds the key already, one of the two stays. */
+  /**
+   * Gives a holding to another scope. If that holds the key already, one of the two stays.
+   * Only for replies/, which commits requests.
+   */
   pass (holding: Holding<Value>, scope: Scope): void {
     const existing = this.find(scope, holding.key)
     if (existing !== undefined) {

@@ -59,6 +59,7 @@ export class PresenceEntries extends Holdings<Tracked> {
     this.removeKey(idOf(topic, key))
   }
 
+  /** Only for replies/: the newer meta of a committed request replaces the connection's. */
   protected override merge (existing: Tracked, passed: Tracked): boolean {
     const isUpdate = existing.isUpdate && passed.isUpdate
     existing.isUpdate = isUpdate

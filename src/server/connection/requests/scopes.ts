@@ -44,6 +44,8 @@ export class Scopes implements SubscriptionCount {
   /** Returns the `$topic` of the kept topic that a join follows, if any. */
   cursorTagOf (join: Scope): string | undefined { return this.#cursors?.tagOf(join) }
 
+  // ── Only for replies/: committing and rolling back a request
+
   /** Stops attributing to a scope, because its callback has returned without failing. */
   detach (scope: Scope): void {
     if (this.current !== scope) return
@@ -69,6 +71,8 @@ export class Scopes implements SubscriptionCount {
     scope.end()
     return hasCursor || this.subscriptionCount < countBefore
   }
+
+  // ── for `ws`
 
   /** Ends the connection's subscription to a topic, and revokes the joins that hold it. */
   unsubscribe (topic: string, reason?: Error): void {
