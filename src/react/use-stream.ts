@@ -1,4 +1,5 @@
 import { readStream, type StreamReference } from '../client/index.ts'
+import { MessageList } from './message-list.ts'
 import { failure, useCall, type CallState, type Update } from './use-call.ts'
 import { useLatest } from './use-latest.ts'
 
@@ -8,6 +9,8 @@ export type StreamState<Value> = {
   readonly value: Value
   /** Cancels the stream if necessary, and starts over from `initial`. */
   readonly restart: () => void
+  /** Cancels a running stream, and keeps its value. The status becomes `ended`. */
+  readonly stop: () => void
 } & (
   /** `idle` while it is not enabled. `ended` is final, until `restart`. */
   | { readonly status: 'idle' | 'streaming' | 'ended', readonly error: undefined }
@@ -52,28 +55,24 @@ export function useStream (
   procedure: StreamReference<unknown, unknown>,
   input: unknown,
   options: Partial<UseStreamOptions<unknown, unknown>> = {}
-): CallState & { readonly restart: () => void } {
+): CallState & Pick<StreamState<unknown>, 'restart' | 'stop'> {
   const initial = options.onMessage ? options.initial : []
-  const reducer = useLatest(options.onMessage ?? append)
-  const [state, restart] = useCall({
+  const reducer = useLatest(options.onMessage)
+  const [state, restart, stop] = useCall({
     procedure,
     input,
     enabled: options.enabled ?? true,
     initial: { value: initial, status: 'streaming' },
     start: (update) => startStream(procedure, input, initial, reducer, update)
   })
-  return { ...state, restart }
-}
-
-function append (messages: unknown, message: unknown): unknown[] {
-  return [...messages as unknown[], message]
+  return { ...state, value: MessageList.unwrap(state.value), restart, stop }
 }
 
 function startStream (
   procedure: StreamReference<unknown, unknown>,
   input: unknown,
   initial: unknown,
-  reducer: { readonly current: Reducer },
+  reducer: { readonly current: Reducer | undefined },
   update: Update
 ): () => void {
   const controller = new AbortController()
@@ -82,7 +81,9 @@ function startStream (
   async function read (): Promise<void> {
     let value = initial
     for await (const message of readStream(procedure, input, { signal })) {
-      value = reducer.current(value, message)
+      value = reducer.current
+        ? reducer.current(MessageList.unwrap(value), message)
+        : MessageList.append(value, message)
       report({ value })
     }
   }
