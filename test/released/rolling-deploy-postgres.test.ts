@@ -7,10 +7,10 @@ import { readNumbers, type Joined } from '../helpers/kept-rooms.ts'
 import { createDatabase, createPool, startPostgres } from '../helpers/postgres.ts'
 import { loadCurrent, loadRelease, type Release } from './release.ts'
 
-// Nodes of 0.5.0, which has revision 1 of the SQL functions, and of today's source share a schema.
+// Nodes of an earlier release and of today's source share a schema.
 
 const KEEP = { messages: 2_000, ms: 600_000 }
-/** Exactly what the documentation of 0.5.0 tells operators to grant. */
+/** Exactly what the documentation of 0.5.0 and 0.6.0 tells operators to grant. */
 const GRANTS_OF_0_5_0 = `
   GRANT USAGE ON SCHEMA websock TO app_engine;
   GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA websock TO app_engine;
@@ -18,50 +18,61 @@ const GRANTS_OF_0_5_0 = `
 
 type Node = Awaited<ReturnType<typeof startNode>>
 
-const OLD = loadRelease(t, '32e6d61e')
+/** The earlier releases, each with the revision of its SQL functions. */
+const RELEASED = [
+  { version: '0.5.0', OLD: loadRelease(t, '32e6d61e'), revision: 1 },
+  { version: '0.6.0', OLD: loadRelease(t, '64f19486'), revision: 2 }
+]
 const NEW = loadCurrent()
 
 void t.test('a rolling deploy on PostgreSQL', { skip: skipWithout('postgres') }, async (t) => {
   const server = await startPostgres(t)
   await server.query('CREATE ROLE app_engine LOGIN')
+  const fresh = await createDatabase(t, server)
+  await fresh.query(NEW.postgresSchema())
+  const currentRevision = await readRevision(fresh)
 
-  /** A database that 0.5.0 has installed, with pools for its owner and for the engine's role. */
-  async function migrate (t: Test): Promise<{ owner: Pool, restricted: Pool }> {
+  /** A database that a release has installed, with pools for its owner and the engine's role. */
+  async function migrate (t: Test, release: Release): Promise<{ owner: Pool, restricted: Pool }> {
     const owner = await createDatabase(t, server)
-    await owner.query(OLD.postgresSchema() + GRANTS_OF_0_5_0)
+    await owner.query(release.postgresSchema() + GRANTS_OF_0_5_0)
     const { database } = owner.options
     return { owner, restricted: createPool(t, server.port, { database, user: 'app_engine' }) }
   }
 
-  for (const [direction, from, to] of [['upgrade', OLD, NEW], ['rollback', NEW, OLD]] as const) {
-    await t.test(`${direction}: positions, ids and transactions carry over`, async (t) => {
-      const pool = await createDatabase(t, server)
-      const before = await startNode(t, from, pool)
-      const since = await before.broadcast(0)
-      const after = await startNode(t, to, pool)
-      await checkDelivery(t, pool, [before, after], since)
-      t.strictSame([...before.problems, ...after.problems], [])
-      t.equal(await readRevision(pool), 2)
+  for (const { version, OLD, revision } of RELEASED) {
+    const deploys = [['upgrade from', OLD, NEW], ['rollback to', NEW, OLD]] as const
+    for (const [direction, from, to] of deploys) {
+      await t.test(`${direction} ${version}: history and ids carry over`, async (t) => {
+        const pool = await createDatabase(t, server)
+        const before = await startNode(t, from, pool)
+        const since = await before.broadcast(0)
+        const after = await startNode(t, to, pool)
+        await checkDelivery(t, pool, [before, after], since)
+        t.strictSame([...before.problems, ...after.problems], [])
+        t.equal(await readRevision(pool), currentRevision)
+      })
+    }
+
+    await t.test(`a role that may not upgrade uses the functions of ${version}`, async (t) => {
+      const { owner, restricted } = await migrate(t, OLD)
+      const old = await startNode(t, OLD, restricted)
+      const node = await startNode(t, NEW, restricted)
+      await checkDelivery(t, owner, [old, node], await old.broadcast(0))
+      const warnings = node.problems.map((line) => line.includes('are outdated'))
+      t.strictSame(warnings, revision < currentRevision ? [true] : [])
+      t.equal(await readRevision(owner), revision)
+    })
+
+    await t.test(`the grants of ${version} suffice for both after the migration`, async (t) => {
+      const { owner, restricted } = await migrate(t, OLD)
+      await owner.query(NEW.postgresSchema())
+      const old = await startNode(t, OLD, restricted)
+      const node = await startNode(t, NEW, restricted)
+      await checkDelivery(t, owner, [old, node], await old.broadcast(0))
+      t.strictSame([...old.problems, ...node.problems], [])
     })
   }
-
-  await t.test('a role that may not upgrade works with the functions of 0.5.0', async (t) => {
-    const { owner, restricted } = await migrate(t)
-    const old = await startNode(t, OLD, restricted)
-    const node = await startNode(t, NEW, restricted)
-    await checkDelivery(t, owner, [old, node], await old.broadcast(0))
-    t.match(node.problems, [/are outdated/])
-    t.equal(await readRevision(owner), 1)
-  })
-
-  await t.test('the grants of 0.5.0 suffice for both after the migration', async (t) => {
-    const { owner, restricted } = await migrate(t)
-    await owner.query(NEW.postgresSchema())
-    const old = await startNode(t, OLD, restricted)
-    const node = await startNode(t, NEW, restricted)
-    await checkDelivery(t, owner, [old, node], await old.broadcast(0))
-    t.strictSame([...old.problems, ...node.problems], [])
-  })
 })
 
 /** Broadcasts through both nodes and in a transaction of several batches. 0 is stored already. */
