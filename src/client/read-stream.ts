@@ -2,6 +2,7 @@ import type { WireAck } from '../wire/procedure.ts'
 import type { StreamOptions, StreamReference } from './api-types.ts'
 import { requireTarget, sendCall, type Target } from './call.ts'
 import type { Fields, Receiver } from './internals.ts'
+import { addKeys, removeKeys } from './receiver-index.ts'
 import { createRef } from './ref.ts'
 import { abortReason } from './requests.ts'
 
@@ -38,6 +39,8 @@ export function readStream<Input, Message> (
 
 /** One call of a stream. It buffers the messages, and acknowledges those that the loop has read. */
 class StreamReader implements Receiver {
+  /** No other receiver shares its ref. */
+  readonly order = 0
   readonly #target: Target
   readonly #options: StreamOptions
   readonly #window: number
@@ -102,17 +105,19 @@ class StreamReader implements Receiver {
   disconnected (): void {}
 
   #start (input: unknown): void {
-    const { receivers } = this.#target.client
+    const { client } = this.#target
     const { timeoutMs = Infinity } = this.#options
     const options = { signal: this.#cancelled.signal, timeoutMs }
     const fields = { kind: 'stream', ref: this.#ref, window: this.#window } as const
     const settle = (outcome: { error?: unknown }): void => {
       this.#outcome = outcome
-      receivers.delete(this)
+      client.receivers.delete(this)
+      removeKeys(client, this, [this.#ref])
       this.#wake?.()
     }
 
-    receivers.add(this)
+    client.receivers.add(this)
+    addKeys(client, this, [this.#ref])
     sendCall(this.#target, input, options, fields)
       .then(() => settle({}), (error: unknown) => settle({ error }))
   }
