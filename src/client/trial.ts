@@ -1,0 +1,6 @@
+/**
+ * Marks a socket that is tried at the start of an attempt. If it does not open, the attempt starts
+ * again immediately with a new URL, and neither `shouldReconnect` nor `giveUp` sees a failure.
+ * `withPolling` sets it, possibly from the other one of the ESM and CommonJS builds.
+ */
+export const TRIAL = Symbol.for('fastify-websock.trial')
