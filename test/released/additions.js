@@ -29,7 +29,7 @@ const GROWING_TYPES = {
  * because it expects an exact list of entries.
  */
 const NEW_LOG_MESSAGES = {
-  '0.7.0': [/`info` schema of .* has a transform/]
+  '0.7.0': [/the `info` schema has a transform/]
 }
 
 function having (...names) {

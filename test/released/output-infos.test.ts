@@ -33,8 +33,9 @@ async function relay (
   await connect(t, server.url('/'))
   await until(() => server.app.websock.stats().subscriptions === 1)
   await turns()
+  const startupWarnings = server.logs.length
   worker.app.websock.publish('jobs', published)
-  await until(() => received.length > 0 || server.logs.length > 0)
+  await until(() => received.length > 0 || server.logs.length > startupWarnings)
   return received[0]
 }
 

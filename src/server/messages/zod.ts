@@ -47,6 +47,11 @@ export function hasZodCodec (schema: unknown): boolean {
   return contains(schema, (def) => def.reverseTransform !== undefined)
 }
 
+/** True for a zod schema that contains `transform`, `preprocess` or a codec. */
+export function hasZodTransform (schema: unknown): boolean {
+  return contains(schema, (def) => def.transform !== undefined)
+}
+
 function contains (root: unknown, predicate: (def: ZodDefinition) => boolean): boolean {
   const schemas = new Set([root].filter(isZodSchema))
   for (const { _zod: { def, innerType } } of schemas) {
