@@ -143,10 +143,13 @@ export class StallAwareTimeout {
   readonly #loop: EventLoop
   readonly #task: () => void
   readonly #deadline: number
+  readonly #awaitsData: boolean
   #hasExpired = false
   #timer: NodeJS.Timeout
 
-  constructor (loop: EventLoop, ms: number, task: () => void) {
+  /** With `awaitsData`, the task runs one turn late, so that data that arrived in time is read. */
+  constructor (loop: EventLoop, ms: number, task: () => void, { awaitsData = true } = {}) {
+    this.#awaitsData = awaitsData
     this.#loop = loop
     this.#task = task
     this.#deadline = loop.now() + ms
@@ -160,8 +163,8 @@ export class StallAwareTimeout {
   end (): void {
     if (this.#hasExpired) return this.#task()
     const leftMs = this.#deadline - this.#loop.now()
-    // After the deadline, allow one more turn to read data that arrived in time.
     this.#hasExpired = leftMs <= 0
+    if (this.#hasExpired && !this.#awaitsData) return this.#task()
     // Node 24 prints a TimeoutNegativeWarning for a negative delay.
     this.#timer = setTimeout(end, Math.max(0, leftMs), this)
   }

@@ -3,12 +3,16 @@ import type { Scope } from '../connection/requests/scope.ts'
 import type { Subscriptions } from '../connection/requests/subscriptions.ts'
 import { FST_WEBSOCK_MESSAGES_MISSED } from '../errors.ts'
 import type { PreparedMessage } from '../transport/prepared-message.ts'
+import type { CallScope } from './call-scope.ts'
 
 /** Each buffered message needs a few objects, so the limit must bound tiny messages too. */
 const MIN_BYTES_PER_MESSAGE = 64
 
+const SENDS_TOO_MUCH = 'a join has sent more than `maxBufferedBytes` before its result, and may ' +
+  'rejoin without end: return earlier data in the result, or raise the option'
+
 /** The topic of a broadcast, or the join of `call.send`. */
-export type Recipient = string | Scope
+export type Recipient = string | CallScope
 
 /** The one count for `maxBufferedBytes`, which all `BufferedMessages` of a connection share. */
 export interface BufferedBytes {
@@ -96,6 +100,8 @@ export class BufferedMessages {
 
   /** Deferred, because ending a call runs abort listeners, which pub/sub must not call. */
   #overflow (to: Recipient): void {
+    // Unlike a burst of broadcasts, the join's own messages recur in every attempt.
+    if (typeof to !== 'string') to.logThrottled('warn', {}, SENDS_TOO_MUCH)
     if (this.#isOverflowPending) return
     this.#isOverflowPending = true
     queueMicrotask(() => {

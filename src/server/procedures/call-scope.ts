@@ -2,6 +2,7 @@ import { setMaxListeners } from 'node:events'
 import { Scope } from '../connection/requests/scope.ts'
 import { FST_WEBSOCK_INVALID_CALL } from '../errors.ts'
 import { isThenable } from '../foreign-value.ts'
+import { writeLog, type Log, type LogFields, type LogLevel } from '../log.ts'
 import type { CompiledProcedure } from './compiled.ts'
 
 /**
@@ -69,6 +70,27 @@ export abstract class CallScope extends Scope {
       this.#waits = undefined
       await Promise.all(waits)
     }
+  }
+
+  // ── logging
+
+  /** The logger of the connection or the caller. */
+  protected abstract get getLog (): Log
+
+  /** Logs at most once a minute for each procedure, because a client can repeat a call at will. */
+  logThrottled (level: LogLevel, fields: LogFields, message: string): void {
+    const { logger, path } = this.procedure
+    if (logger.isDue(message)) writeLog(this.getLog, level, { ...fields, procedure: path }, message)
+  }
+
+  warnOfAbandonedStream (): void {
+    const message = 'a stream has not stopped within `terminateTimeoutMs`: use `call.signal`'
+    this.logThrottled('warn', {}, message)
+  }
+
+  /** Logs an error of a handler whose call has ended, and which does not report the abort. */
+  protected logLateFailure (err: unknown, callback: string): void {
+    this.logThrottled('error', { err, callback }, 'a websocket call failed after its end')
   }
 
   // ── ending and settling

@@ -1,5 +1,5 @@
 import { FST_WEBSOCK_CALLBACK_TIMEOUT } from '../errors.ts'
-import { withTimeout } from '../with-timeout.ts'
+import { StallAwareTimeout } from '../event-loop.ts'
 import type { CallsOwner } from './owner.ts'
 
 /** The cleanups of one call. */
@@ -57,9 +57,17 @@ export class CleanupQueue {
   }
 
   #watch ({ isSerial, report }: Cleanup, running: Promise<void>): void {
-    const ms = this.#connection.limits.terminateTimeoutMs
-    const limited = withTimeout(ms, running)
-      .catch(() => report(new FST_WEBSOCK_CALLBACK_TIMEOUT('a cleanup of call.defer', ms, '')))
+    const { io: { loop }, limits: { terminateTimeoutMs: ms } } = this.#connection
+    const limited = new Promise<void>((resolve) => {
+      const timeout = new StallAwareTimeout(loop, ms, () => {
+        report(new FST_WEBSOCK_CALLBACK_TIMEOUT('a cleanup of call.defer', ms, ''))
+        resolve()
+      }, { awaitsData: false })
+      void running.then(() => {
+        timeout.stop()
+        resolve()
+      })
+    })
     this.#connection.tasks.delayTerminate(limited)
     if (!isSerial) return
     const all = Promise.all([this.#running, limited]).then(() => {

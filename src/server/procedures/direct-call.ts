@@ -12,12 +12,14 @@ import { FST_WEBSOCK_CANCELLED } from '../errors.ts'
 import { ignoreRejection } from '../foreign-value.ts'
 import type { AppendOptions } from '../handler/topic-context.ts'
 import type { KeptTopic } from '../handler/topic.ts'
+import type { Log } from '../log.ts'
 import { Mismatch } from '../messages/check.ts'
 import { CallScope } from './call-scope.ts'
 import type { CompiledProcedure } from './compiled.ts'
 import { DeclaredError, type CallSource } from './context.ts'
+import { DirectStream, type DirectStreamOwner } from './direct-stream.ts'
 import { problemOfInput } from './parse.ts'
-import { isAbort, runSteps, toAsyncIterable } from './steps.ts'
+import { isAbort, runSteps } from './steps.ts'
 import { RESOLVED } from './subscriber.ts'
 
 /** The options of one call from `createCaller`. */
@@ -29,7 +31,7 @@ export interface DirectCallOptions {
 }
 
 /** What the calls of one caller share, in place of a connection. */
-export interface DirectCallOwner {
+export interface DirectCallOwner extends DirectStreamOwner {
   readonly server: FastifyInstance
   readonly log: FastifyBaseLogger
   readonly topics: Pick<Topics, 'append'>
@@ -50,6 +52,11 @@ export class DirectCall extends CallScope implements CallSource {
   #invalidInput: ReplyError | undefined
   #appends: Array<Promise<unknown>> | undefined
   #runningCleanups: Promise<void> | undefined
+  #stream: DirectStream | undefined
+  /** Settles when a stream that has ended early is closed or abandoned. */
+  #stopping: Promise<void> | undefined
+  /** Whether the reader of a stream has called `return`. */
+  #isLeft = false
 
   constructor (procedure: CompiledProcedure, owner: DirectCallOwner, options: DirectCallOptions) {
     super(procedure)
@@ -79,6 +86,7 @@ export class DirectCall extends CallScope implements CallSource {
     const finish = messages.return.bind(messages)
     // A generator would queue `return` behind a pending `next`, which the signal must interrupt.
     messages.return = (value) => {
+      this.#isLeft = true
       this.end(new FST_WEBSOCK_CANCELLED())
       return finish(value)
     }
@@ -87,18 +95,39 @@ export class DirectCall extends CallScope implements CallSource {
 
   async * #read (input: unknown): AsyncGenerator<unknown, void> {
     try {
-      for await (const message of toAsyncIterable(await this.#run(input))) {
+      const stream = this.#stream = new DirectStream(this, this.#owner, this.#run(input))
+      if (this.hasEnded) this.#stop(stream)
+      for (let next = await stream.next(); next.done !== true; next = await stream.next()) {
         await this.#awaitAppends()
         this.beforeStep()
-        yield decode(this.procedure.encoder.message(null, message).data).$message
+        yield decode(this.procedure.encoder.message(null, next.value).data).$message
         this.beforeStep()
       }
+      // A stream that was cut short must not look complete.
+      if (!stream.isComplete && !this.#isLeft) this.beforeStep()
       await this.#awaitAppends()
     } catch (error) {
       throw this.#fail(error)
     } finally {
-      await this.#close()
+      await (this.#stopping?.finally(() => this.#close()) ?? this.#close())
     }
+  }
+
+  override end (reason?: unknown): void {
+    if (this.hasEnded) return
+    super.end(reason)
+    if (reason !== undefined && this.#stream !== undefined) this.#stop(this.#stream)
+  }
+
+  /** Does not depend on the reader, who may never call `next` again. */
+  #stop (stream: DirectStream): void {
+    this.#stopping = stream.stop()
+      .catch((error: unknown) => {
+        if (this.#isLeft) throw this.#fail(error)
+        if (!isAbort(error, this.reason)) this.logLateFailure(error, 'procedure')
+      })
+      .finally(() => this.settle())
+    ignoreRejection(this.#stopping)
   }
 
   #run (given: unknown): unknown {
@@ -160,6 +189,7 @@ export class DirectCall extends CallScope implements CallSource {
     return this.#runningCleanups
   }
 
+  protected override get getLog (): Log { return () => this.#owner.log }
   protected override enter<Result> (run: () => Result): Result { return run() }
   protected override scheduleCleanups (run: () => Promise<void>): void {
     this.#runningCleanups = run()

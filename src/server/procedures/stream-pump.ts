@@ -1,10 +1,11 @@
+import type { OutgoingFrame } from '../../wire/frame.ts'
 import type { RequestRef } from '../../wire/reply.ts'
 import { sendOrClose } from '../connection/requests/exchange.ts'
 import { FST_WEBSOCK_STREAM_STALLED } from '../errors.ts'
-import { StallAwareTimeout } from '../event-loop.ts'
-import { ignoreRejection } from '../foreign-value.ts'
+import { ProgressTimeout } from '../transport/progress.ts'
 import type { CallScope } from './call-scope.ts'
 import type { CallsOwner } from './owner.ts'
+import type { StreamSource } from './stream-source.ts'
 
 export interface PumpedCall extends CallScope {
   readonly ref: RequestRef
@@ -22,10 +23,8 @@ export class StreamPump {
   readonly #window: number
   #sent = 0
   #acknowledged = 0
-  /** Undefined before the start, and once it is done or closed. */
-  #iterator: AsyncIterator<unknown> | undefined
-  /** The result of the iterator's `return`. */
-  #closing: Promise<unknown> | undefined
+  /** Undefined until the handler has returned it. */
+  #source: StreamSource | undefined
   /** Ends the current wait for the window or for the socket. */
   #wake: (() => void) | undefined
 
@@ -37,23 +36,25 @@ export class StreamPump {
 
   /**
    * Pulls a message when the window has room, and sends it when the socket has room. Resolves when
-   * the iterator is done or the call has ended. Call `close` afterwards.
+   * the source is done or the call has ended. Call `close` afterwards.
    */
-  async run (messages: AsyncIterable<unknown>): Promise<void> {
+  async run (source: StreamSource): Promise<void> {
     const call = this.#call
     const { io: { loop }, transport: { queue } } = this.#connection
-    const iterator = this.#iterator = messages[Symbol.asyncIterator]()
+    this.#source = source
     let burstEndsAt = 0
     while (!call.hasEnded) {
-      const { done, value } = await iterator.next()
-      if (done === true) this.#iterator = undefined
+      const { done, value } = await source.next()
+      if (done === true) source.markDone()
       if (call.hasWaits) await call.awaitWaits()
       // The end of the stream needs room too.
       while (!call.hasEnded && !queue.isReady) await this.#awaitSocket()
       if (call.hasEnded || done === true) return
-      sendOrClose(this.#connection, call.procedure.encoder.message(call.ref, value))
+      const frame = call.procedure.encoder.message(call.ref, value)
+      sendOrClose(this.#connection, frame)
+      queue.leaveRoom()
       this.#sent++
-      if (this.#isWindowFull && !call.hasEnded) await this.#awaitWindow()
+      if (this.#isWindowFull && !call.hasEnded) await this.#awaitWindow(frame)
       else if (performance.now() >= burstEndsAt) {
         // A generator that awaits nothing would otherwise starve the event loop.
         await loop.yieldIfDue()
@@ -72,38 +73,42 @@ export class StreamPump {
     return true
   }
 
-  /** Stops pumping and calls the iterator's `return`. Settles like the first such call. */
+  /** Stops pumping and closes the source. Settles like the first such call. */
   close (): Promise<unknown> | undefined {
-    const iterator = this.#iterator
-    this.#iterator = undefined
     this.#wake?.()
-    if (iterator !== undefined) {
-      this.#closing = (async () => iterator.return?.())()
-      ignoreRejection(this.#closing)
-    }
-    return this.#closing
+    return this.#source?.close()
   }
 
   get #isWindowFull (): boolean { return this.#sent - this.#acknowledged >= this.#window }
 
   #awaitSocket (): Promise<void> {
-    return new Promise((resolve) => {
-      this.#wake = resolve
-      void this.#connection.drained().then((isOpen) => {
-        if (!isOpen) this.#call.disconnect()
-        resolve()
-      })
+    const { queue } = this.#connection.transport
+    void this.#connection.drained().then((isOpen) => {
+      if (!isOpen) this.#call.disconnect()
+      this.#wake?.()
     })
+    // The kernel reports progress in large steps, between which an `$ack` shows it too.
+    return this.#wait(() => queue.bytesTaken + this.#acknowledged)
   }
 
-  async #awaitWindow (): Promise<void> {
-    const { io: { loop }, tasks } = this.#connection
-    const { stallTimeoutMs: ms } = this.#call.procedure
-    const stall = (): void => this.#call.revoke(new FST_WEBSOCK_STREAM_STALLED(ms))
-    const timeout = ms === Infinity ? undefined : new StallAwareTimeout(loop, ms, stall)
+  async #awaitWindow (last: OutgoingFrame): Promise<void> {
+    const { tasks, transport: { queue } } = this.#connection
+    // The client cannot acknowledge what it is still downloading. Later traffic does not count.
+    const end = queue.bytesFlushed + queue.socket.writableLength + last.data.length
     tasks.stalled++
-    await new Promise<void>((resolve) => { this.#wake = resolve })
+    await this.#wait(() => queue.bytesFlushed < end ? queue.bytesTaken : -1)
     tasks.stalled--
+  }
+
+  /** Waits for `#wake`. Fails the call if `readProgress` does not change for `stallTimeoutMs`. */
+  async #wait (readProgress: () => number): Promise<void> {
+    const { stallTimeoutMs: ms } = this.#call.procedure
+    const progress = { get bytesTaken () { return readProgress() } }
+    const stall = (): void => this.#call.revoke(new FST_WEBSOCK_STREAM_STALLED(ms))
+    const timeout = ms === Infinity
+      ? undefined
+      : new ProgressTimeout(progress, this.#connection.io.loop, ms, Infinity, stall)
+    await new Promise<void>((resolve) => { this.#wake = resolve })
     timeout?.stop()
   }
 }

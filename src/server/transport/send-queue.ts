@@ -67,6 +67,8 @@ export class SendQueue implements BatchWriter, TickTask {
   #compression: CompressionQueue | undefined
   /** Under `slowPeer: 'close'`, closes the connection if the peer stops reading a large result. */
   #stallTimeout: ProgressTimeout | undefined
+  /** Raises `maxBufferedBytes` until the queue is ready again. See `leaveRoom`. */
+  #extraBytes = 0
   /** The number of incomplete writes that were queued behind other writes. */
   #pendingWrites = 0
   #unreadPongs = 0
@@ -195,9 +197,21 @@ export class SendQueue implements BatchWriter, TickTask {
 
   /** Sends a message only if the queue is ready. Returns whether it did. */
   offer (message: PreparedMessage): boolean {
-    const { isReady } = this
-    if (isReady) this.#addPrepared(message.frame(this.deflate))
-    return isReady
+    if (!this.isReady) return false
+    this.#addPrepared(message.frame(this.deflate))
+    this.leaveRoom()
+    return true
+  }
+
+  /**
+   * Called after each message of a sender that waits for `isReady`. However large that message was,
+   * other messages keep their half of `maxBufferedBytes`. Behind a backlog they have room anyway.
+   */
+  leaveRoom (): void {
+    const excess = this.#bufferedCost - this.#owner.limits.maxBufferedBytes / 2
+    if (excess <= 0 || !this.#open || this.#backlog !== undefined) return
+    this.#extraBytes = Math.ceil(excess)
+    this.#watchPendingWrites()
   }
 
   #hasRoom (): boolean { return this.#backlog === undefined && !this.#checkOverLimit() }
@@ -374,16 +388,14 @@ export class SendQueue implements BatchWriter, TickTask {
    * notifies the owner when the peer becomes slow.
    */
   #checkOverLimit (): boolean {
-    const { maxBufferedBytes } = this.#owner.limits
-    if (this.#buffersAtMost(maxBufferedBytes)) return false
+    const maxBytes = this.#owner.limits.maxBufferedBytes + this.#extraBytes
+    if (this.#buffersAtMost(maxBytes)) return false
     // Batched bytes do not show that the peer is slow, so flush and measure again. Only a
     // `net.Socket` is flushed, because writing to another stream may run application code.
     if (this.socket instanceof Socket) this.flush()
     const cost = this.socket.writableLength + this.#pendingWrites * QUEUED_OVERHEAD_BYTES
-    if (cost <= maxBufferedBytes) return false
-    if (this.socket instanceof Tunnel && cost <= maxBufferedBytes + TUNNEL_BUFFER_BYTES) {
-      return false
-    }
+    if (cost <= maxBytes) return false
+    if (this.socket instanceof Tunnel && cost <= maxBytes + TUNNEL_BUFFER_BYTES) return false
     if (!this.#isReportedSlow) {
       this.#isReportedSlow = true
       this.#owner.peerIsSlow()
@@ -540,12 +552,13 @@ export class SendQueue implements BatchWriter, TickTask {
 
   /** Continues with the backlog and resolves `drained` after a write. */
   #resume (): void {
-    const isAwaited =
-      this.#backlog !== undefined || this.#drainWaiters !== undefined || this.#isReportedSlow
+    const isAwaited = this.#backlog !== undefined || this.#drainWaiters !== undefined ||
+      this.#isReportedSlow || this.#extraBytes > 0
     if (!this.#open || !isAwaited) return
     if (this.#isHalfEmpty()) this.#sendBacklog(false)
     this.flush()
     if (this.#backlog !== undefined || !this.#isHalfEmpty()) return this.#watchPendingWrites()
+    this.#extraBytes = 0
     this.#reportCaughtUp()
     this.#resolveDrainWaiters(true)
   }

@@ -1,0 +1,156 @@
+import t, { type Test } from 'tap'
+import { topic, typed } from '../../src/index.ts'
+import { MIB } from '../helpers/memory.ts'
+import { turns, until } from '../helpers/until.ts'
+import { test, type FrozenClock } from '../pubsub/frozen-clock.ts'
+import { brief, procedure, start, type Peer, type RouteSpec } from './server.ts'
+
+/** More than the kernel buffers. */
+const DOWNLOAD_BYTES = 16 * MIB
+
+/** Serves the stream `rows`, with messages of this size, to a paused peer that watches a board. */
+async function startDownload (t: Test, messageBytes: number, spec: RouteSpec = {}) {
+  const count = Math.ceil(DOWNLOAD_BYTES / messageBytes)
+  const seen = { pulled: 0, isCleaned: false, ws: undefined as any }
+  const rows = procedure.stream({
+    stallTimeoutMs: 5_000,
+    async * handler (_input, { defer }) {
+      defer(() => { seen.isCleaned = true })
+      const row = 'x'.repeat(messageBytes)
+      while (seen.pulled++ < count) yield row
+    }
+  })
+  const board = procedure.join({
+    message: typed(),
+    handler (_input, call) {
+      seen.ws = call.ws
+      return call.subscribe('board')
+    }
+  })
+  const started = await start(t, { rows, board }, spec)
+  await started.peer.enter('board', 'board')
+  started.peer.client.socket.pause()
+
+  /** Resolves when the socket is full, and the kernel takes no more. */
+  async function untilBlocked (): Promise<void> {
+    await until(() => seen.pulled > 0)
+    for (let before = ''; before !== `${seen.pulled} ${seen.ws.bufferedBytes}`;) {
+      before = `${seen.pulled} ${seen.ws.bufferedBytes}`
+      for (let round = 0; round < 10; round++) await turns()
+    }
+  }
+  return { ...started, count, seen, untilBlocked }
+}
+
+async function replyTo (peer: Peer, ref: number): Promise<string> {
+  let frame = await peer.next()
+  while (frame.$reply !== ref) frame = await peer.next()
+  return brief(frame)
+}
+
+const SIZES = [['close', 500_000], ['close', 1_040_000], ['drop', 3_000_000]] as const
+
+for (const [slowPeer, bytes] of SIZES) {
+  void t.test(`messages of ${bytes} bytes leave room for broadcasts (${slowPeer})`, async (t) => {
+    const { peer, websock, count, untilBlocked } =
+      await startDownload(t, bytes, { options: { slowPeer } })
+    peer.stream('rows', 1)
+    await untilBlocked()
+    for (let index = 0; index < 50; index++) websock.broadcast('board', 'y'.repeat(9_000))
+    await turns()
+    peer.client.socket.resume()
+    t.equal(await replyTo(peer, 1), '1 ok')
+    t.equal(peer.client.received.length, 1 + count + 50 + 1)
+  })
+}
+
+void t.test('the room beside a stream is limited too', async (t) => {
+  const { peer, websock, untilBlocked } = await startDownload(t, 500_000)
+  peer.stream('rows', 1)
+  await untilBlocked()
+  for (let index = 0; index < 200; index++) websock.broadcast('board', 'y'.repeat(9_000))
+  await turns()
+  peer.client.socket.resume()
+  t.equal((await peer.client.closed).code, 1013)
+})
+
+void t.test('large messages of a kept topic leave room for broadcasts', async (t) => {
+  const log = topic<{ Message: object }>('log', { keep: { ms: 60_000, messages: 10 } })
+  const replay = procedure.join({
+    message: typed(),
+    async handler (_input, call) { await call.follow(log) }
+  })
+  const board = procedure.join({ message: typed(), handler: (_, call) => call.subscribe('board') })
+  const { peer, websock } = await start(t, { replay, board })
+  await peer.enter('board', 1)
+  await peer.enter('replay', 2)
+  peer.client.socket.pause()
+  const text = 'x'.repeat(1_040_000)
+  for (let index = 0; index < 10; index++) await websock.broadcast(log, { text })
+  await turns()
+  for (let index = 0; index < 50; index++) websock.broadcast('board', 'y'.repeat(9_000))
+  await turns()
+  peer.client.socket.resume()
+  t.equal((await peer.take(60)).length, 60)
+})
+
+test('a stream fails after stallTimeoutMs if its full socket sends nothing', async (t, clock) => {
+  const { peer, seen, untilBlocked } = await startDownload(t, 100_000)
+  peer.stream('rows', 1)
+  await untilBlocked()
+  await clock.advance(4_900)
+  t.equal(seen.isCleaned, false)
+  await passTimeUntil(clock, () => seen.isCleaned)
+  peer.client.socket.resume()
+  t.equal(await replyTo(peer, 1), '1 408')
+})
+
+/** Advances the clock by at most 12 s. A timeout fires in a real timer after its simulated one. */
+async function passTimeUntil (clock: FrozenClock, condition: () => boolean): Promise<void> {
+  for (let step = 0; step < 12 && !condition(); step++) {
+    await clock.advance(1_000)
+    await new Promise((resolve) => setTimeout(resolve, 2))
+  }
+  await until(condition)
+}
+
+for (const window of [undefined, 1]) {
+  test(`a download may take longer than stallTimeoutMs (window ${window})`, async (t, clock) => {
+    const { peer, seen } = await startDownload(t, DOWNLOAD_BYTES)
+    const { socket } = peer.client
+    const tcp = (socket as any)._socket
+    peer.stream('rows', 1, window)
+    await until(() => seen.ws.bufferedBytes > 0)
+    for (let step = 1; step <= 3; step++) {
+      await clock.advance(3_000)
+      const pauseAt = tcp.bytesRead + 2 * MIB
+      const pauseIfDue = (): void => { if (tcp.bytesRead >= pauseAt) socket.pause() }
+      tcp.on('data', pauseIfDue)
+      socket.resume()
+      await until(() => socket.isPaused)
+      tcp.off('data', pauseIfDue)
+    }
+    socket.resume()
+    await peer.next()
+    peer.send({ $ack: 1, count: 1 })
+    t.equal(brief(await peer.next()), '1 ok')
+  })
+}
+
+for (const isAsync of [true, false]) {
+  void t.test(`a join that sends too much before its result is logged (${isAsync})`, async (t) => {
+    const tail = procedure.join({
+      handler (_input, { send }) {
+        for (let line = 0; line < 20; line++) send('x'.repeat(100))
+        return isAsync ? turns() : undefined
+      }
+    })
+    const { peer, logs } = await start(t, { tail }, { options: { maxBufferedBytes: 1_024 } })
+    for (const ref of [1, 2]) {
+      peer.join('tail', ref)
+      t.equal(await replyTo(peer, ref), `${ref} ${isAsync ? 503 : 'ok'}`)
+    }
+    t.equal(logs.length, 1)
+    t.match(logs[0], { level: 40, procedure: 'tail', msg: /more than `maxBufferedBytes`/ })
+  })
+}
