@@ -1,4 +1,6 @@
 import { POLLING_TYPE, RESPONSE_TIMEOUT_MS } from '../../wire/polling.ts'
+import type { Endpoint } from './endpoint.ts'
+import { encodeUtf8 } from './utf8.ts'
 
 export interface PollingResponse {
   readonly status: number
@@ -11,18 +13,21 @@ interface PostOptions {
   readonly signal?: AbortSignal
   /** Lets the request outlive its page. */
   readonly keepalive?: boolean
+  /** Called when any response begins, including a proxy's own. */
+  readonly onHead?: (response: Response) => void
 }
 
 /**
- * Sends a command, in a request that needs no CORS preflight. Resolves with undefined unless the
- * library's server has responded in full: on a network error, a timeout or a proxy's own response.
+ * Sends a command. Without headers of the application, that needs no CORS preflight. Resolves with
+ * undefined unless the library's server has responded in full: on a network error, a timeout or a
+ * proxy's own response.
  */
 export async function post (
-  url: string,
+  { url, headers }: Endpoint,
   command: string,
-  { bytes = new Uint8Array(), signal, keepalive = false }: PostOptions = {}
+  { bytes = new Uint8Array(), signal, keepalive = false, onHead }: PostOptions = {}
 ): Promise<PollingResponse | undefined> {
-  const line = new TextEncoder().encode(command)
+  const line = encodeUtf8(command)
   const body = new Uint8Array(line.length + bytes.length)
   body.set(line)
   body.set(bytes, line.length)
@@ -34,13 +39,14 @@ export async function post (
   try {
     const response = await fetch(url, {
       method: 'POST',
-      headers: { accept: POLLING_TYPE },
+      headers: { ...headers, accept: POLLING_TYPE },
       body,
       credentials: 'include',
       redirect: 'error',
       keepalive,
       signal: request.signal
     })
+    onHead?.(response)
     if (response.headers.get('content-type')?.startsWith(POLLING_TYPE)) {
       return { status: response.status, body: new Uint8Array(await response.arrayBuffer()) }
     }
@@ -52,13 +58,4 @@ export async function post (
     clearTimeout(timer)
     signal?.removeEventListener('abort', abort)
   }
-}
-
-export function toHttpUrl (url: string | URL): string {
-  return String(url).replace(/^ws(s?:)/i, 'http$1')
-}
-
-/** The query may hold credentials, which need not reach an access log with every request. */
-export function withoutQuery (url: string): string {
-  return url.replace(/\?.*/s, '')
 }

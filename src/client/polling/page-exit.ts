@@ -1,0 +1,56 @@
+import { environment } from '../environment.ts'
+
+/**
+ * Reports that the page is being left, after the application's own listeners for that.
+ *
+ * Listeners run in the order in which they were added, and no timer runs after them. A page that is
+ * still visible at `pagehide` gets a `visibilitychange` next. For a hidden one `pagehide` is the
+ * last event, so its listener is moved behind the others from time to time.
+ */
+export class PageExit {
+  readonly #onExit: () => void
+  /** Removes the listeners. Undefined once stopped, and outside pages. */
+  #listening: AbortController | undefined
+  #isLeaving = false
+
+  constructor (onExit: () => void) {
+    this.#onExit = onExit
+    if (environment.addEventListener !== undefined) this.#listen()
+  }
+
+  /** Moves behind the `pagehide` listeners that the application has added since. */
+  listenLast (): void {
+    if (this.#listening !== undefined && environment.document?.hidden) this.#listen()
+  }
+
+  stop (): void {
+    this.#listening?.abort()
+    this.#listening = undefined
+  }
+
+  #listen (): void {
+    this.stop()
+    this.#listening = new AbortController()
+    const { signal } = this.#listening
+    environment.addEventListener?.('pagehide', () => this.#handlePageHide(), { signal })
+    environment.addEventListener?.('visibilitychange', () => {
+      if (this.#isLeaving) this.#exit()
+      else this.listenLast()
+    }, { signal })
+  }
+
+  #handlePageHide (): void {
+    if (environment.document?.hidden) return this.#exit()
+    this.#isLeaving = true
+    // Also follow the application's listeners for `visibilitychange`.
+    this.#listen()
+    // For a `pagehide` that a script has dispatched.
+    setTimeout(() => this.#exit())
+  }
+
+  #exit (): void {
+    if (this.#listening === undefined) return
+    this.stop()
+    this.#onExit()
+  }
+}

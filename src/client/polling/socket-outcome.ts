@@ -1,0 +1,55 @@
+import { STABLE_CONNECTION_MS } from '../backoff.ts'
+import { ABNORMAL } from '../close-causes.ts'
+import type { WebSocketLike } from '../types.ts'
+
+export interface ObservableSocket extends WebSocketLike {
+  addEventListener (type: string, listener: (event: SocketEvent) => void): void
+}
+
+interface SocketEvent {
+  readonly code?: number
+  readonly message?: string
+}
+
+/**
+ * How a WebSocket has ended.
+ *
+ * - `worked`: it has lasted, or has closed with a close frame.
+ * - `rejected`: it did not open, for a reason that may be temporary, such as an overloaded server.
+ * - `failed`: it got a lasting rejection or no response, or a proxy has cut it after the 101.
+ */
+export type Outcome = 'worked' | 'rejected' | 'failed'
+
+const TOO_MANY_REQUESTS = 429
+const FIRST_SERVER_ERROR = 500
+
+/** Reports once how a socket has ended. */
+export function onOutcome (socket: ObservableSocket, report: (outcome: Outcome) => void): void {
+  let openedAt: number | undefined
+  let hasEnded = false
+  const end = (outcome: Outcome): void => {
+    if (!hasEnded) report(outcome)
+    hasEnded = true
+  }
+  const handleEnd = (event: SocketEvent): void => end(classify(event, openedAt))
+  socket.addEventListener('open', () => { openedAt = Date.now() })
+  socket.addEventListener('error', handleEnd)
+  socket.addEventListener('close', handleEnd)
+
+  // The events that follow a timeout of `connect` look like a rejection.
+  const close = socket.close.bind(socket)
+  socket.close = (...args) => {
+    if (openedAt === undefined) end('failed')
+    close(...args)
+  }
+}
+
+function classify ({ code = ABNORMAL, message }: SocketEvent, openedAt?: number): Outcome {
+  if (code !== ABNORMAL) return 'worked'
+  if (openedAt !== undefined) {
+    return Date.now() - openedAt >= STABLE_CONNECTION_MS ? 'worked' : 'failed'
+  }
+  // Browsers do not reveal the status.
+  const status = Number(/response: (\d{3})/.exec(message ?? '')?.[1])
+  return status < FIRST_SERVER_ERROR && status !== TOO_MANY_REQUESTS ? 'failed' : 'rejected'
+}
