@@ -39,7 +39,8 @@ export async function connect<R = unknown, F extends string = 'event'> (
   const target = { ...addressOf(server), path: encodePath(String(url)) }
   const answer = await askForUpgrade(target, server instanceof TlsServer, options, fail)
   const route = answer.refused === undefined ? findRouteOfClient(app, answer.socket) : undefined
-  return new TestConnection(answer, options, { isRawRoute: receivesRawFrames(route) })
+  const serverSide = { isRawRoute: receivesRawFrames(route), procedures: route?.procedures }
+  return new TestConnection(answer, options, serverSide)
 }
 
 /** Encodes a path as browsers do. A path that needs no encoding is left alone, even `/../`. */

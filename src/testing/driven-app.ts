@@ -1,5 +1,4 @@
-import { duplexPair, type Duplex } from 'node:stream'
-import { Server as TlsServer } from 'node:tls'
+import type { Duplex } from 'node:stream'
 import type { FastifyInstance } from 'fastify'
 import type { Connection } from '../server/connection/connection.ts'
 import { FST_WEBSOCK_UNEXPECTED } from '../server/errors.ts'
@@ -40,18 +39,6 @@ export class DrivenApp {
     const drivenApp = drivenApps.get(app.server) ?? new DrivenApp(app, internals)
     drivenApps.set(app.server, drivenApp)
     return drivenApp
-  }
-
-  /** Connects an in-memory stream to the app's HTTP server, and returns both of its ends. */
-  openStream (): [clientEnd: Duplex, serverEnd: Duplex] {
-    const [clientEnd, serverEnd] = duplexPair()
-    // As with a socket, closing one end closes the other. The delay lets it read what was written.
-    serverEnd.once('close', () => { setImmediate(() => clientEnd.destroy()) })
-    clientEnd.once('close', () => { setImmediate(() => serverEnd.destroy()) })
-    Object.assign(serverEnd, { remoteAddress: '127.0.0.1' })
-    const { server } = this.app
-    server.emit(server instanceof TlsServer ? 'secureConnection' : 'connection', serverEnd)
-    return [clientEnd, serverEnd]
   }
 
   /** Makes the connection on this stream start with a state, in place of calling `init`. */

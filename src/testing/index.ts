@@ -1,9 +1,11 @@
 export { connect } from './connect.ts'
 export { drive } from './drive.ts'
+export { injectWebSocket } from './inject-websocket.ts'
 export { ReplyError } from '../wire/reply.ts'
 
 export type { ConnectOptions } from './connect.ts'
 export type { Driven, DriveOptions } from './drive.ts'
+export type { InjectWebSocketOptions } from './inject-websocket.ts'
 export type { TestApi, TestCallOptions } from './test-api.ts'
 export type { TestConnection } from './test-connection.ts'
 export type { TestJoinOptions, TestSubscription } from './test-subscription.ts'
