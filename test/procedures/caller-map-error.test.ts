@@ -7,6 +7,7 @@ import { procedure } from './server.ts'
 const missing = new Error('no row in table cards')
 const procedures = {
   find: procedure.query({
+    errors: { GONE: { type: 'object', properties: { id: { type: 'number' } } } },
     input: { type: 'object', required: ['id'] },
     handler () { throw missing }
   }),
@@ -45,6 +46,14 @@ void t.test('a replaced error rejects as for a client, with its cause', async (t
     t.equal(error.procedure, path)
     t.equal(error.cause, missing)
     t.notOk(Object.keys(error).includes('cause'), 'serializing it does not reveal the original')
+  }
+})
+
+void t.test('only the data of a declared code is kept, and stripped', async (t) => {
+  const data = { id: 1, table: 'cards' }
+  for (const [code, expected] of [['GONE', { id: 1 }], ['OTHER', undefined]]) {
+    const caller = (await startCaller(t, () => ({ statusCode: 410, code, data }))).create()
+    t.strictSame((await failureOf(caller.find({ id: 1 }))).data, expected)
   }
 })
 

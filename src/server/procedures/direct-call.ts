@@ -160,22 +160,25 @@ export class DirectCall extends CallScope implements CallSource {
   #fail (error: unknown): unknown {
     const isAborted = this.reason !== undefined && isAbort(error, this.reason)
     this.end(error ?? null)
-    if (error instanceof DeclaredError) {
-      const frame = this.procedure.encoder.error(null, toReplyError(error), error)
-      return this.#toReplyError(decode(frame.data).error as ReplyProblem)
-    }
+    if (error instanceof DeclaredError) return this.#asReceived(error)
     return isAborted || error === this.#invalidInput ? error : this.#applyMapError(error)
   }
 
   /** Returns what a client would get for a replaced error, with the original as its `cause`. */
   #applyMapError (error: unknown): unknown {
-    const { problem, mapped, errors: [, thrownByMapError] } = describeFailure(error, this.#owner)
+    const { mapped, errors: [, thrownByMapError] } = describeFailure(error, this.#owner)
     if (Object.is(mapped, error)) return error
     if (thrownByMapError !== undefined) {
       logCallbackFailure(() => this.log, thrownByMapError, 'mapError', this.procedure.path)
     }
     const cause = { value: error, writable: true, configurable: true }
-    return Object.defineProperty(this.#toReplyError(problem), 'cause', cause)
+    return Object.defineProperty(this.#asReceived(mapped), 'cause', cause)
+  }
+
+  /** Returns an error as a client would get it, with its `data` if that is declared. */
+  #asReceived (error: unknown): ReplyError {
+    const frame = this.procedure.encoder.error(null, toReplyError(error), error)
+    return this.#toReplyError(decode(frame.data).error as ReplyProblem)
   }
 
   #toReplyError (problem: ReplyProblem): ReplyError {
