@@ -14,12 +14,15 @@ import { verifyToken } from './login.ts'
 
 export const procedures = { boards, cards, comments, locks, members, presence, search, summary }
 
+export const Token = z.string().max(1024)
+
 export const route = withTypeProvider<ZodTypeProvider>().defineWebsocketRoute({
   schema: {
     tags: ['demo'],
+    description: 'After connecting, answer `authenticate` with a token from `POST /kanban/login`.',
     websocket: {
       send: z.object({ event: z.literal('authenticate'), ref: z.string().optional() }),
-      answer: z.object({ token: z.string().max(1024) })
+      answer: z.object({ token: Token })
     }
   },
   websocketOptions: {

@@ -8,7 +8,7 @@ export const Id = z.string().min(1).max(64)
 export const UserId = z.enum(USER_IDS)
 export const Column = z.enum(COLUMNS)
 
-export const OnBoard = z.object({ boardId: Id })
+export const OnBoard = z.object({ boardId: Id.meta({ examples: ['launch'] }) })
 export const OnCard = OnBoard.extend({ cardId: Id })
 
 export const Board = z.object({ id: Id, name: z.string() })

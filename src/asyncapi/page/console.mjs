@@ -1,8 +1,9 @@
 import { check } from './check.mjs'
 import { withDates } from './dates.mjs'
-import { h } from './dom.mjs'
+import { h, inline } from './dom.mjs'
 import { createForm } from './form.mjs'
 import { Log } from './log.mjs'
+import { isObject } from './model.mjs'
 import { parse, parseBytes, show } from './payload.mjs'
 import { isCall, isRequest, RequestTracker, withRef } from './requests.mjs'
 import { sample } from './sample.mjs'
@@ -47,7 +48,10 @@ export class Console {
     spellcheck: 'false',
     autocomplete: 'off',
     autocapitalize: 'off',
-    input: () => this.#validate(),
+    input: () => {
+      this.#isEdited = true
+      this.#validate()
+    },
     keydown: (event) => {
       if (event.key !== 'Enter' || !(event.ctrlKey || event.metaKey)) return
       event.preventDefault()
@@ -55,6 +59,8 @@ export class Console {
     }
   })
 
+  /** The description of the selected procedure. */
+  #about = h('p.quiet')
   #verdict = h('p.verdict', { 'aria-live': 'polite' })
   #sendButton = h('button.primary', {
     type: 'button',
@@ -64,6 +70,8 @@ export class Console {
 
   /** The index of the example that the reset button puts into the editor. */
   #nextExample = 0
+  /** True if the editor has changes that have not been sent. */
+  #isEdited = false
 
   constructor (channel, model) {
     this.#channel = channel
@@ -89,6 +97,7 @@ export class Console {
         h('div.actions',
           this.#picker,
           h('button', { type: 'button', click: fill }, 'Reset')),
+        this.#about,
         this.#editor,
         this.#verdict,
         this.#sendButton),
@@ -154,12 +163,32 @@ export class Console {
 
   #receive (data) {
     // The tracker must see every message, including those that the log skips during a flood.
-    const tracked = this.#requests?.received(parseData(data)?.value) ?? {}
+    const value = parseData(data)?.value
+    const tracked = this.#requests?.received(value) ?? {}
+    if (isObject(value) && value.ref !== undefined) this.#prepareAnswer(value)
     this.#log.add('down', () => ({
       ...describe(data),
       ...tracked.name === undefined && this.#identify(data),
       ...tracked
     }))
+  }
+
+  /**
+   * Puts the answer to a question of `ws.ask` into the editor, with the ref of the question. It
+   * keeps an answer that the user has prepared, and never replaces another unsent edit.
+   */
+  #prepareAnswer (question) {
+    const answer = this.#channel.receive.find(isAnswer)
+    if (answer === undefined || !isJson(answer)) return
+    if (!isAnswer(this.#message)) {
+      if (this.#isEdited) return
+      this.#picker.value = answer.key
+      this.#fill(0)
+    }
+    const prepared = parse(this.#editor.value)?.value
+    if (!isObject(prepared)) return
+    this.#editor.value = JSON.stringify({ ...prepared, ref: question.ref }, null, 2)
+    this.#validate()
   }
 
   /** Names a received message after the first documented message whose schema it matches. */
@@ -190,6 +219,8 @@ export class Console {
     const examples = message.examples ?? [{ payload: generate() }]
     const { payload } = examples[index % examples.length]
     this.#nextExample = index + 1
+    this.#isEdited = false
+    this.#about.replaceChildren(...isCall(message) ? inline(message.description ?? '') : [])
     this.#editor.value = isJson(message) ? JSON.stringify(payload, null, 2) : String(payload)
     this.#editor.placeholder = isBinary(message) ? 'Hexadecimal bytes, such as 00 ff' : ''
     this.#validate()
@@ -218,6 +249,7 @@ export class Console {
   #sendMessage () {
     const text = this.#editor.value
     const selected = this.#message
+    this.#isEdited = false
     if (isBinary(selected)) return this.#send(selected, parseBytes(text) ?? text)
     const message = this.#findEdited(text) ?? selected
     if (!isRequest(message) || !isJson(message)) return this.#send(message, text)
@@ -264,6 +296,10 @@ function parseData (data) {
 
 function describe (data) {
   return { text: show(data), bytes: new Blob([data]).size }
+}
+
+function isAnswer ({ key }) {
+  return key.startsWith('answer.')
 }
 
 function isJson (message) {

@@ -2,6 +2,8 @@ import { h } from './dom.mjs'
 
 const MAX_ENTRIES = 300
 const MAX_TEXT = 20_000
+/** The log follows new entries while it is scrolled this close to its end. */
+const NEAR_END_PX = 40
 
 const ARROWS = { up: ['↑', 'sent'], down: ['↓', 'received'], note: ['•', 'connection'] }
 
@@ -14,6 +16,8 @@ export class Log {
   #count = h('span.quiet', { 'aria-live': 'polite' })
   #pending = []
   #counts
+  #isFollowing = true
+  #lastScrollTop = 0
 
   constructor () {
     this.element = h('section.traffic',
@@ -21,6 +25,9 @@ export class Log {
         this.#count,
         h('button', { type: 'button', click: () => this.#clear() }, 'Clear')),
       this.#list)
+    this.#list.addEventListener('scroll', () => this.#handleScroll())
+    // The row of a join or a stream takes its room from the log.
+    new ResizeObserver(() => this.#follow()).observe(this.#list)
     this.#clear()
   }
 
@@ -38,6 +45,7 @@ export class Log {
   #clear () {
     this.#pending = []
     this.#counts = { up: 0, down: 0, note: 0 }
+    this.#isFollowing = true
     this.#list.replaceChildren()
     this.#count.textContent = 'No messages yet'
   }
@@ -45,12 +53,25 @@ export class Log {
   /** Renders the pending entries, at most once per animation frame. */
   #render () {
     const list = this.#list
-    const atEnd = list.scrollHeight - list.scrollTop - list.clientHeight < 40
     list.append(...this.#pending.map(entryOf))
     this.#pending = []
     while (list.childElementCount > MAX_ENTRIES) list.firstElementChild.remove()
-    if (atEnd) list.scrollTop = list.scrollHeight
+    this.#follow()
     this.#count.textContent = `${this.#counts.up} sent, ${this.#counts.down} received`
+  }
+
+  /** Only scrolling up stops the following, because a resize moves the end too. */
+  #handleScroll () {
+    const { scrollHeight, scrollTop, clientHeight } = this.#list
+    if (scrollHeight - scrollTop - clientHeight < NEAR_END_PX) this.#isFollowing = true
+    else if (scrollTop < this.#lastScrollTop) this.#isFollowing = false
+    this.#lastScrollTop = scrollTop
+  }
+
+  #follow () {
+    if (!this.#isFollowing) return
+    this.#list.scrollTop = this.#list.scrollHeight
+    this.#lastScrollTop = this.#list.scrollTop
   }
 }
 

@@ -1,6 +1,6 @@
 import { channelView } from './channel.mjs'
 import { h, hashOf, externalLink, prose } from './dom.mjs'
-import { Model } from './model.mjs'
+import { listedMessagesOf, Model } from './model.mjs'
 import { showSchema } from './schema.mjs'
 
 const byId = (id) => document.getElementById(id)
@@ -97,7 +97,7 @@ function listenToSearch (model) {
   const groups = model.channels.map(({ id, address, title, description, tags = [], ...sides }) => ({
     text: [address, title, description, ...tags.map(({ name }) => name)].join(' '),
     element: h('div.group', h('a.address', { href: hashOf('channels', id) }, address)),
-    children: [...sides.receive, ...sides.send].map((message) => ({
+    children: listedMessagesOf(sides).map((message) => ({
       text: [message.name, message.title, message.description, fieldsOf(message.payload)].join(' '),
       element: h('a.entry', {
         href: hashOf('channels', id, message.key),

@@ -1,5 +1,8 @@
 const MAX_WORDS_IN_NAME = 3
 
+/** The keys of the frames that steer calls, and of the messages of streams and joins. */
+const PART_OF_A_CALL = /^(leave|ack|topics|ended)$|^message\./
+
 /**
  * The document, indexed for the page. Each channel lists its messages by direction, in `receive`
  * and `send`. The replies to a request are listed with that request instead.
@@ -65,6 +68,11 @@ export class Model {
   #at (reference) {
     return reference.split('/').slice(1).reduce((value, key) => value?.[key], this.document)
   }
+}
+
+/** Returns the messages of a channel that the sidebar lists. It has each procedure once. */
+export function listedMessagesOf ({ receive, send }) {
+  return [...receive, ...send].filter(({ key }) => !PART_OF_A_CALL.test(key))
 }
 
 /** Channels with procedures are listed first, and those without any schema last. */

@@ -5,12 +5,14 @@ import { changesOf } from '../topics.ts'
 
 export const boards = {
   list: procedure.query({
+    description: 'Lists the boards of which you are a member.',
     output: z.array(Board),
     handler: (_input, { state, server }) => server.store.listBoards(state.user)
   }),
 
-  /** A snapshot of the board, and then each change. After a reconnect it starts again. */
+  /** After a reconnect it starts again, with a new snapshot. */
   watch: onBoard('viewer').join({
+    description: 'Returns a snapshot of a board, and then sends each change.',
     input: OnBoard,
     output: Board.extend({ members: z.array(Member), cards: z.array(Card) }),
     message: BoardChange,

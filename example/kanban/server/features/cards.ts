@@ -6,6 +6,7 @@ import { broadcastCard, changesOf, commentsOf } from '../topics.ts'
 export const cards = {
   /** Safe to retry: `ref` stays the same, and the store creates one card for it. */
   create: onBoard('editor').mutation({
+    description: 'Adds a card to a board.',
     input: OnBoard.extend({ fields: CardFields }),
     output: Card,
     async handler ({ boardId, fields }, { state, server, ref }) {
@@ -17,6 +18,7 @@ export const cards = {
 
   /** `version` is that of the card when the user began to edit it. */
   update: onBoard('editor').mutation({
+    description: 'Changes the fields of a card, unless someone else has edited it meanwhile.',
     input: OnCard.extend({ version: z.int().positive(), fields: CardFields }),
     output: Card,
     errors: { CONFLICT: z.object({ current: Card }) },
@@ -32,6 +34,7 @@ export const cards = {
   }),
 
   move: onBoard('editor').mutation({
+    description: 'Moves a card to another column.',
     input: OnCard.extend({ column: Column }),
     output: Card,
     errors: { COLUMN_FULL: z.object({ column: Column, limit: z.int() }) },
@@ -46,6 +49,7 @@ export const cards = {
   }),
 
   delete: onBoard('editor').mutation({
+    description: 'Deletes a card and its comments.',
     input: OnCard,
     async handler ({ boardId, cardId }, { state, server }) {
       await server.store.deleteCard({ boardId, cardId }, state.user)

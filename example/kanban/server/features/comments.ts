@@ -10,6 +10,7 @@ const Text = z.string().trim()
 
 export const comments = {
   watch: onBoard('viewer').join({
+    description: 'Returns the comments of a card, and then sends each new one.',
     input: OnCard,
     output: z.array(Comment),
     message: Comment,
@@ -23,6 +24,7 @@ export const comments = {
 
   /** Safe to retry: `ref` stays the same, and the store adds one comment for it. */
   add: onBoard('viewer').mutation({
+    description: 'Adds a comment to a card.',
     input: OnCard.extend({ text: Text }),
     output: Comment,
     async handler ({ text, ...address }, { state, server, ref }) {

@@ -10,6 +10,7 @@ export const locks = {
    * `tab` lets it take over its own lock.
    */
   hold: onBoard('editor').join({
+    description: 'Locks a card for editing, until you leave this join.',
     input: OnCard.extend({ tab: Id }),
     async handler ({ tab, ...address }, { state, server, defer }) {
       const lease = { user: state.user, tab }

@@ -7,8 +7,9 @@ const DEMOTED = { code: 'DEMOTED', message: 'An admin has changed your role' }
 const REMOVED = { code: 'REMOVED', message: 'You were removed from this board' }
 
 export const members = {
-  /** Adds a member, or changes a role. An editor who becomes a viewer loses any edit lock. */
+  /** An editor who becomes a viewer loses any edit lock. */
   save: onBoard('admin').mutation({
+    description: 'Adds a member to a board, or changes their role.',
     input: OnBoard.extend(Member.shape),
     async handler ({ boardId, user, role }, { server }) {
       await server.store.saveMember(boardId, { user, role })
@@ -22,6 +23,7 @@ export const members = {
 
   /** Ends every join and stream that the user has on this board. The connection stays open. */
   remove: onBoard('admin').mutation({
+    description: 'Removes a member from a board.',
     input: OnBoard.extend({ user: UserId }),
     async handler ({ boardId, user }, { server }) {
       await server.store.removeMember(boardId, user)

@@ -8,6 +8,7 @@ const Users = z.array(UserId)
 export const presence = {
   /** The users who have the board open, and then only those who join or leave. */
   watch: onBoard('viewer').join({
+    description: 'Shows who has a board open.',
     input: OnBoard,
     output: Users,
     message: z.object({ joined: Users, left: Users }),

@@ -10,6 +10,7 @@ const WORD_DELAY_MS = 35
 
 export const summary = {
   write: onBoard('viewer').stream({
+    description: 'Streams a summary of a board.',
     input: OnBoard,
     message: z.string(),
     async * handler ({ boardId }, { server, signal }) {
