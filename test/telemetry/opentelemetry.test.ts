@@ -183,4 +183,8 @@ void t.test('the span of a procedure is the parent of the spans in its handler',
     ['move /api', 'mutation', ['update'], []],
     ['tail /api', 'stream', ['fetch'], ['no cursor']]
   ])
+  for (const call of calls) {
+    const root = spans.find(({ trace, parent }) => trace === call.trace && parent === undefined)
+    t.equal(root?.name, call.name, 'the root span is named after the procedure')
+  }
 })
