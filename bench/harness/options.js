@@ -26,6 +26,8 @@ const FULL = {
   openConnections: 10_000,
   idleConnections: [8000, 16_000],
   receivers: [1000, 10_000],
+  // What differs for the `app` workloads, which must take less than eight minutes together.
+  app: { launches: 3, firstSliceMs: 1500, sliceMs: 200, connections: 5000 },
   drops: { clients: 3000, connectedMs: 15_000, offlineMs: 2000, warmUpMs: 20_000, sliceMs: 45_000 }
 }
 
@@ -40,6 +42,7 @@ const SHORT = {
   quietSliceMs: 300,
   timerSliceMs: 2000,
   freshRounds: 1,
+  app: { ...FULL.app, launches: 1, rounds: 3 },
   // Long enough for every client to disconnect and recover once.
   drops: { ...FULL.drops, warmUpMs: 3000, sliceMs: 18_000 }
 }
@@ -58,6 +61,7 @@ const QUICK = {
   openConnections: 2000,
   idleConnections: [1000, 2000],
   receivers: [1000],
+  app: { connections: 1000 },
   drops: { clients: 200, connectedMs: 1500, offlineMs: 1000, warmUpMs: 1000, sliceMs: 3000 }
 }
 

@@ -103,7 +103,7 @@ class Server {
  */
 async function startServer ({
   server, options, runtime = 'node', socketIo = false, joins, compresses = false,
-  polls = false, nodes = [{}], relays = false
+  polls = false, isHttp = false, nodes = [{}], relays = false
 }) {
   if (runtime === 'bun' && !existsSync(BUN)) throw new Error('Bun is not installed')
   // The rows of a table share one Redis, and must not spend time on each other's messages.
@@ -138,6 +138,7 @@ async function startServer ({
       joins,
       compresses,
       polls,
+      isHttp,
       path: socketIo ? '/socket.io/?EIO=4&transport=websocket' : '/ws'
     })
   } catch (error) {

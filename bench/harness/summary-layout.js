@@ -1,11 +1,11 @@
 'use strict'
 
 /*
- * The tables of docs/deployment/performance.md, which a run prints at its end.
+ * The tables of results in bench/README.md, which a run prints at its end.
  *
  * `columns` maps a key to its heading. Each line takes its figures from the measured table named by
  * `table`, and `rows` maps each column key to a row of that table. `show` is `ratio`, `value`,
- * `both`, or the key of one of the table's extra columns.
+ * or the key of one of the table's extra columns.
  */
 
 const PEERS = {
@@ -64,7 +64,7 @@ const REQUESTS = {
   lines: [
     ['one request in flight, µs', 'requests, 1'],
     ['32 requests in flight, µs', 'requests, 32']
-  ].map(([workload, table]) => ({ workload, table, rows: REQUEST_PEERS, show: 'both' }))
+  ].map(([workload, table]) => ({ workload, table, rows: REQUEST_PEERS, show: 'value' }))
 }
 
 const POLLING_PEERS = {
@@ -77,7 +77,7 @@ const POLLING = {
   lines: [
     ['one request in flight, µs', 'polling, 1'],
     ['32 requests in flight, µs', 'polling, 32']
-  ].map(([workload, table]) => ({ workload, table, rows: POLLING_PEERS, show: 'both' }))
+  ].map(([workload, table]) => ({ workload, table, rows: POLLING_PEERS, show: 'value' }))
 }
 
 const STREAM_PEERS = {
@@ -92,7 +92,7 @@ const STREAMS = {
   lines: [
     ['a generator that never waits, µs per message', 'streams'],
     ['one message per event loop turn, µs per message', 'streams, paced']
-  ].map(([workload, table]) => ({ workload, table, rows: STREAM_PEERS, show: 'both' }))
+  ].map(([workload, table]) => ({ workload, table, rows: STREAM_PEERS, show: 'value' }))
 }
 
 const JOIN_APIS = { procedure: 'ours, procedure', joins: 'ours, joins' }
@@ -140,7 +140,7 @@ const NODES = {
     ['two processes on one machine', 'two-processes', 'ours, localEngine',
       'socket.io, cluster adapter']
   ].map(([workload, table, ours, socketIo]) =>
-    ({ workload, table, rows: { ours, socketIo }, show: 'both' }))
+    ({ workload, table, rows: { ours, socketIo }, show: 'value' }))
 }
 
 const KEPT = { ours: 'ours, a kept topic', baseline: 'ours' }
@@ -155,7 +155,7 @@ const HISTORY = {
     ['CPU time per message, 1,000 subscribers, Redis, µs', 'kept, 1000, over Redis', KEPT],
     ['replay of 100 messages to 1,000 clients, ms', 'kept, replay', ARRAY],
     ['heap per kept message of 80 bytes, bytes', 'kept, memory', ARRAY]
-  ].map(([workload, table, rows]) => ({ workload, table, rows, show: 'both' }))
+  ].map(([workload, table, rows]) => ({ workload, table, rows, show: 'value' }))
 }
 
 const RECOVERY_PEERS = {

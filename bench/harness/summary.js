@@ -1,7 +1,7 @@
 'use strict'
 
 const SECTIONS = require('./summary-layout')
-const { formatFigure, formatRatio, formatShare } = require('./tables')
+const { formatFigure, formatMarkdown, formatRatio, formatShare } = require('./tables')
 
 /** Returns `{ section, workload, ...cells }` for each line of the summary that was measured. */
 function buildSummary (tables) {
@@ -9,17 +9,16 @@ function buildSummary (tables) {
     const rows = tables.find(({ name }) => name === line.table)?.rows ?? []
     const cells = Object.keys(columns).map((key) => {
       const row = rows.find(({ name }) => name === line.rows[key])
-      return [key, row === undefined ? '' : formatCell(row, line.show, row === rows[0])]
+      return [key, row === undefined ? '' : formatCell(row, line.show)]
     })
     if (cells.every(([, text]) => text === '')) return []
     return [{ section: title, workload: line.workload, ...Object.fromEntries(cells) }]
   }))
 }
 
-function formatCell ({ ratio, value, more }, show, isBaseline) {
+function formatCell ({ ratio, value, more }, show) {
   if (show === 'ratio') return formatSpread(ratio)
-  if (show === 'both' && !isBaseline) return `${formatFigure(value)}; ratio ${formatSpread(ratio)}`
-  return formatFigure(show === 'value' || show === 'both' ? value : more[show])
+  return formatFigure(show === 'value' ? value : more[show])
 }
 
 /** Formats a ratio with its range. The median is omitted if the range is wider than it. */
@@ -37,8 +36,7 @@ function formatSummary (summary) {
     const head = ['Workload', ...Object.values(columns)]
     const body = lines.map((line) =>
       [line.workload, ...Object.keys(columns).map((key) => line[key])])
-    const table = [head, head.map(() => '---'), ...body].map((cells) => `| ${cells.join(' | ')} |`)
-    return [`## ${title}\n\n${table.join('\n')}`]
+    return [`### ${title}\n\n${formatMarkdown(head, body)}`]
   }).join('\n\n')
 }
 

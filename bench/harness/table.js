@@ -6,6 +6,7 @@ const { measurePairs } = require('./pairs')
 const { measureInTurn, measureLaunches, withServers } = require('./rounds')
 
 const WARM_UP_CONNECTIONS = 1000
+const MAX_WARM_UP_SLICES = 4
 
 /**
  * Measures one table. It starts a server for each row, applies the load to each in alternating
@@ -15,6 +16,7 @@ const WARM_UP_CONNECTIONS = 1000
  * a row's connections are open only during its own slice, for tables that would otherwise need too
  * many. With `isCpu` the value is the server's CPU time per message in µs, which other processes
  * affect less than throughput. `warmUpMs` overrides the length of the unmeasured first slice.
+ * `prepare(row)` runs when the connections of a row have opened.
  */
 function measureTable (options) {
   const { launches = options.mode.launches } = options
@@ -28,6 +30,7 @@ function measureRows ({
   mode,
   rows,
   ask,
+  prepare,
   connections = 0,
   keepOpen = true,
   rounds = mode.rounds,
@@ -39,6 +42,7 @@ function measureRows ({
     const open = async (row, count) => {
       const { target } = await serverOf(row)
       if (count > 0) await load.ask('open', { group: row.name, target, count })
+      await prepare?.(row)
     }
     const close = async (row) => {
       await load.ask('close', { group: row.name })
@@ -53,13 +57,21 @@ function measureRows ({
         ...argument,
         times: { warmMs: mode.warmMs, measureMs }
       })
-      const serverCpu = cpuShare(before[0], await server.usage())
+      const after = await server.usage()
+      const serverCpu = cpuShare(before[0], after)
       const busy = busyCores(before[1], readMachineUsage())
       return {
         ...result,
-        value: isCpu ? serverCpu / result.value * 1e6 : result.value,
+        value: isCpu ? cpuPerOperation(before[0], after, result) : result.value,
         serverCpu,
         othersCpu: busy && Math.max(0, busy - serverCpu - result.loadCpu)
+      }
+    }
+    // By CPU time, so that a busy machine does not leave the code of a server unoptimized.
+    const warmUp = async (row) => {
+      let usedMs = 0
+      for (let slices = 0; slices < MAX_WARM_UP_SLICES && usedMs < warmUpMs / 2; slices++) {
+        usedMs += (await runSlice(row, warmUpMs)).serverCpu * warmUpMs
       }
     }
     const runAlone = async (row, count) => {
@@ -77,7 +89,7 @@ function measureRows ({
         open: async (row) => {
           if (!keepOpen) return runAlone(row, Math.min(connections, WARM_UP_CONNECTIONS))
           await open(row, connections)
-          await runSlice(row, warmUpMs)
+          await warmUp(row)
         },
         measure: (row) => keepOpen ? runSlice(row) : runAlone(row, connections)
       })
@@ -85,6 +97,12 @@ function measureRows ({
       for (const { name } of rows) await load.ask('close', { group: name })
     }
   })
+}
+
+/** In µs. A load reports either the `total` of its operations, or their rate as its `value`. */
+function cpuPerOperation (before, after, { total, value }) {
+  if (total === undefined) return cpuShare(before, after) / value * 1e6
+  return (after.cpuMicroseconds - before.cpuMicroseconds) / total
 }
 
 module.exports = { measureTable }

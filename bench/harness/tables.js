@@ -60,10 +60,19 @@ function formatShare (share) {
   return share === undefined ? undefined : `${Math.round(share * 100)}%`
 }
 
-/** Rounds to three significant digits, or four from 1,000 up. */
 function formatFigure (value) {
-  if (value === undefined) return undefined
-  return Number(value.toPrecision(value >= 1000 ? 4 : 3)).toLocaleString('en')
+  return value === undefined ? undefined : roundFigure(value).toLocaleString('en')
+}
+
+/** Rounds to three significant digits, or four from 1,000 up. */
+function roundFigure (value) {
+  return Number(value.toPrecision(value >= 1000 ? 4 : 3))
+}
+
+function formatMarkdown (head, body) {
+  return [head, head.map(() => '---'), ...body]
+    .map((cells) => `| ${cells.join(' | ')} |`)
+    .join('\n')
 }
 
 /** Pads the cells of each column to one width. Text is left-aligned, and figures right-aligned. */
@@ -77,4 +86,6 @@ function alignColumns (lines) {
   )
 }
 
-module.exports = { formatFigure, formatRatio, formatShare, formatTable }
+module.exports = {
+  formatFigure, formatMarkdown, formatRatio, formatShare, formatTable, roundFigure
+}

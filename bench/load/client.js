@@ -108,4 +108,9 @@ function openClient (
   })
 }
 
-module.exports = { ENDED, openClient }
+/** Resolves with a connection for HTTP requests. Writes are buffered until it is established. */
+async function openHttpClient ({ port }, number) {
+  return new Client(port, number)
+}
+
+module.exports = { ENDED, openClient, openHttpClient }

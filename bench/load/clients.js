@@ -1,6 +1,6 @@
 'use strict'
 
-const { openClient } = require('./client')
+const { openClient, openHttpClient } = require('./client')
 const { openPollingClient } = require('./polling-client')
 
 const CONCURRENT_OPENS = 256
@@ -15,7 +15,7 @@ async function openClients (target, count, first) {
   const clients = hasTriggerNode
     ? [await openClient({ ...target, port: target.triggerPort })]
     : []
-  const openOne = target.polls ? openPollingClient : openClient
+  const openOne = target.polls ? openPollingClient : target.isHttp ? openHttpClient : openClient
   let started = 0
   const open = async () => {
     while (started < count) clients.push(await openOne(target, first + started++))

@@ -1,6 +1,7 @@
 'use strict'
 
 const { serveParent } = require('../harness/control')
+const { measureScenario, watchRooms } = require('./app/exchanges')
 const { measureReplay } = require('./replay')
 const { closeClients, openClients } = require('./clients')
 const { measureEcho } = require('./echo')
@@ -31,6 +32,8 @@ serveParent({
     closeClients(groups.get(group) ?? [])
     groups.delete(group)
   },
+  scenario: ({ group, times, ...options }) => measureScenario(groups.get(group), options, times),
+  watchRooms: ({ group, ...options }) => watchRooms(groups.get(group), options),
   echo: ({ group, payload, inFlight, times }) =>
     measureEcho(groups.get(group), buildBurst(payload, inFlight), times),
   requests: ({ group, protocol, inFlight, times }) =>

@@ -3,6 +3,7 @@
 const { createRequire } = require('node:module')
 const { join } = require('node:path')
 const { SNAPSHOT_REQUEST, buildSnapshot, sayMessage } = require('../load/messages')
+const APP_TASKS = require('./app/ours')
 const { TIMER_INTERVAL_MS, readTrigger } = require('./by-hand')
 const JOIN_TASKS = require('./ours-joins')
 const REQUEST_TASKS = require('./ours-requests')
@@ -62,6 +63,7 @@ function createEngine (
 }
 
 const TASKS = {
+  ...APP_TASKS,
   ...REQUEST_TASKS,
   ...JOIN_TASKS,
 

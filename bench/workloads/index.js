@@ -1,6 +1,7 @@
 'use strict'
 
 module.exports = [
+  ...require('./app'),
   require('./ping-pong'),
   require('./few'),
   require('./pipelined'),

@@ -1,0 +1,137 @@
+'use strict'
+
+const { measureOpenConnections } = require('../harness/open-connections')
+const { measureTable } = require('../harness/table')
+
+const CONNECTIONS = 16
+const MEMBERS = 1000
+
+const BARE_WS = { name: 'bare ws', server: 'app/ws', protocol: 'ws' }
+const BARE_WS_AGAIN = { ...BARE_WS, name: 'bare ws, again (A/A)', noise: true }
+const ZOD = ourRow('zod')
+const TYPEBOX = ourRow('TypeBox')
+const TRPC = { name: 'tRPC', server: 'app/trpc', protocol: 'trpc' }
+/** For results with dates, which arrive as dates with fastify-websock and oRPC. */
+const TRPC_WITH_DATES = {
+  ...TRPC, protocol: 'trpc, superjson', options: { hasSuperjson: true }, note: 'superjson'
+}
+const ORPC = { name: 'oRPC', server: 'app/orpc', protocol: 'orpc' }
+const SOCKET_IO = {
+  name: 'socket.io', server: 'app/socket.io', protocol: 'socket.io', socketIo: true
+}
+const FASTIFY = { name: 'Fastify route', server: 'app/fastify', protocol: 'http', isHttp: true }
+
+const CALL_ROWS = [BARE_WS, ZOD, TYPEBOX, TRPC, ORPC, SOCKET_IO]
+const LIST_ROWS = [BARE_WS, ZOD, TYPEBOX, TRPC_WITH_DATES, ORPC, SOCKET_IO, FASTIFY]
+const ROOM_ROWS = [BARE_WS, ZOD, TRPC, ORPC, SOCKET_IO]
+
+/** `load` is the argument of `measureScenario`, and `rooms` that of `watchRooms`. */
+const TABLES = [
+  {
+    group: 'queries',
+    title: 'Query, one in flight',
+    rows: [...CALL_ROWS, FASTIFY, BARE_WS_AGAIN],
+    load: { scenario: 'quote', inFlight: 1 }
+  },
+  {
+    group: 'queries',
+    title: 'Query, 32 in flight',
+    rows: CALL_ROWS,
+    load: { scenario: 'quote', inFlight: 32 }
+  },
+  {
+    group: 'lists',
+    title: 'List of 100 rows',
+    rows: LIST_ROWS,
+    load: { scenario: 'list', count: 100 },
+    connections: 4
+  },
+  {
+    group: 'lists',
+    title: 'List of 1,000 rows',
+    rows: [...LIST_ROWS, BARE_WS_AGAIN],
+    load: { scenario: 'list', count: 1000 },
+    connections: 2
+  },
+  { group: 'tokens', title: 'Token of a stream', rows: CALL_ROWS, load: { scenario: 'tokens' } },
+  {
+    group: 'rooms',
+    title: 'Broadcast, per member',
+    rows: [BARE_WS, ZOD, TRPC_WITH_DATES, ORPC, SOCKET_IO],
+    load: { scenario: 'announce' },
+    connections: MEMBERS + 1,
+    rooms: { isShared: true }
+  },
+  {
+    group: 'rooms',
+    title: 'Leave and join',
+    rows: ROOM_ROWS,
+    load: { scenario: 'navigate' },
+    rooms: { isShared: false }
+  }
+]
+
+function ourRow (schemas) {
+  // The load generator answers no pings.
+  const options = { task: 'app', variant: { schemas }, plugin: { heartbeatIntervalMs: 600_000 } }
+  return { name: `ours, ${schemas}`, server: 'ours', protocol: 'ours', options }
+}
+
+async function measureCpu ({ load, mode }, table) {
+  const { title, rows, connections = CONNECTIONS, rooms } = table
+  return {
+    name: `app: ${title}`,
+    title: `${title}: CPU time`,
+    unit: 'CPU µs',
+    better: 'lower',
+    ...await measureTable({
+      load,
+      mode: { ...mode, ...mode.app },
+      rows,
+      connections,
+      isCpu: true,
+      prepare: rooms && (({ name, protocol }) =>
+        load.ask('watchRooms', { group: name, protocol, ...rooms })),
+      ask: ({ protocol }) => ['scenario', { protocol, ...table.load }]
+    })
+  }
+}
+
+async function measureHeap ({ load, mode }) {
+  const { connections } = mode.app
+  const measure = async ({ server, row, bytesPerConnection }) => {
+    const before = await server.memory()
+    await load.ask('watchRooms', { group: row.name, protocol: row.protocol, isShared: false })
+    const after = await server.memory()
+    const joined = bytesPerConnection.heap + (after.heap - before.heap) / connections
+    return { value: bytesPerConnection.heap / 1000, more: { joined: joined / 1000 } }
+  }
+  return {
+    name: 'app: heap',
+    title: `Heap per connection, of ${connections.toLocaleString('en')}`,
+    unit: 'idle, kB',
+    better: 'lower',
+    columns: [{ name: 'in one room, kB', key: 'joined' }],
+    ...await measureOpenConnections({
+      load, against: mode.against, rows: ROOM_ROWS, rounds: 1, connections, measure
+    })
+  }
+}
+
+/** One application on each library: the figures of the performance page. */
+module.exports = [
+  ...[...new Set(TABLES.map(({ group }) => group))].map((name) => ({
+    name,
+    groups: ['app'],
+    async * run (context) {
+      for (const table of TABLES) {
+        if (table.group === name) yield await measureCpu(context, table)
+      }
+    }
+  })),
+  {
+    name: 'heap',
+    groups: ['app'],
+    async * run (context) { yield await measureHeap(context) }
+  }
+]
