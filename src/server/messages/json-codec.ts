@@ -1,6 +1,7 @@
 import { parse } from 'secure-json-parse'
 import type { TextCodec } from '../../wire/codec.ts'
 import { checkAll } from './sendable.ts'
+import { withoutStackTraces } from './without-stack.ts'
 
 interface JsonCodecOptions {
   /** How to treat a `__proto__` key: Fastify's `onProtoPoisoning`. */
@@ -16,7 +17,10 @@ interface JsonCodecOptions {
 export function buildJsonCodec (options: JsonCodecOptions): TextCodec {
   return {
     opcode: 'text',
-    decode: (text) => (needsSecureParse(text) ? parse(text, null, options) : parsePlain(text)),
+    // secure-json-parse captures no stack trace either.
+    decode: (text): unknown => needsSecureParse(text)
+      ? parse(text, null, options)
+      : withoutStackTraces(JSON.parse, text),
     encode: (message) => {
       checkAll(message)
       // Despite its declared type, JSON.stringify(undefined) returns undefined.
@@ -24,25 +28,6 @@ export function buildJsonCodec (options: JsonCodecOptions): TextCodec {
       if (text === undefined) throw new TypeError(`${typeof message} is not JSON`)
       return text
     }
-  }
-}
-
-/** False under `node --frozen-intrinsics`, where errors keep their stack traces. */
-const canLimitStackTraces =
-  Object.getOwnPropertyDescriptor(Error, 'stackTraceLimit')?.writable === true
-
-/**
- * Parses JSON without capturing a stack trace on failure, as secure-json-parse does. Stack traces
- * are expensive, and a client can send many invalid messages.
- */
-function parsePlain (text: string): unknown {
-  if (!canLimitStackTraces) return JSON.parse(text)
-  const { stackTraceLimit } = Error
-  Error.stackTraceLimit = 0
-  try {
-    return JSON.parse(text)
-  } finally {
-    Error.stackTraceLimit = stackTraceLimit
   }
 }
 
