@@ -1,12 +1,7 @@
+import type { Listenable } from './listen.ts'
 import type { WebSocketConstructor } from './types.ts'
 
-interface PageEventTarget {
-  addEventListener? (
-    type: string,
-    listener: (event: { readonly persisted?: boolean }) => void,
-    options: { signal: AbortSignal }
-  ): void
-}
+type PageEventTarget = Listenable<{ readonly persisted?: boolean }>
 
 /** The globals that some of browsers, Node, React Native and jsdom lack. */
 interface Environment extends PageEventTarget {

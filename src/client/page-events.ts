@@ -1,4 +1,5 @@
 import { environment } from './environment.ts'
+import { listen } from './listen.ts'
 
 /** The events of a browser page that concern its connections. */
 export interface PageListeners {
@@ -14,21 +15,21 @@ export interface PageListeners {
 export function watchPage (listeners: PageListeners, signal: AbortSignal): void {
   let isEnteringCache = false
 
-  environment.addEventListener?.('online', () => listeners.onWake(), { signal })
-  environment.addEventListener?.('visibilitychange', () => {
+  listen(environment, 'online', () => listeners.onWake(), signal)
+  listen(environment, 'visibilitychange', () => {
     if (!environment.document?.hidden) listeners.onWake()
-  }, { signal })
+  }, signal)
 
   // `freeze` follows all `pagehide` listeners, so the application can still send from its own. It
   // also fires without `pagehide` for a tab in the background, whose user has not left.
-  environment.addEventListener?.('pagehide', ({ persisted }) => {
+  listen(environment, 'pagehide', ({ persisted }) => {
     isEnteringCache = persisted === true
-  }, { signal })
-  environment.document?.addEventListener?.('freeze', () => {
+  }, signal)
+  listen(environment.document, 'freeze', () => {
     if (isEnteringCache) listeners.onFreeze()
-  }, { signal })
-  environment.addEventListener?.('pageshow', () => {
+  }, signal)
+  listen(environment, 'pageshow', () => {
     isEnteringCache = false
     listeners.onShow()
-  }, { signal })
+  }, signal)
 }

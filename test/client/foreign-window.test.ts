@@ -1,0 +1,31 @@
+// With global-jsdom, the event targets are those of jsdom, and `AbortController` is that of Node.
+import t from 'tap'
+import { replace, simulate } from './simulation.ts'
+
+/** Like a target of jsdom, it rejects a `signal` of another realm. */
+function createTarget () {
+  const listeners = new Set<unknown>()
+  return {
+    listeners,
+    addEventListener (_type: string, listener: unknown, options?: { signal?: unknown }): void {
+      if (options?.signal) throw new TypeError("member 'signal' is not of type 'AbortSignal'")
+      listeners.add(listener)
+    },
+    removeEventListener (_type: string, listener: unknown): void {
+      listeners.delete(listener)
+    }
+  }
+}
+
+void t.test('connects with the window and a signal of jsdom, and leaves no listener', async (t) => {
+  const [window, document, signal] = [createTarget(), createTarget(), createTarget()]
+  replace(t, globalThis, 'addEventListener', window.addEventListener)
+  replace(t, globalThis, 'removeEventListener', window.removeEventListener)
+  replace(t, globalThis, 'document', document)
+  const haveListeners = () => [window, document, signal].map(({ listeners }) => listeners.size > 0)
+
+  const sim = await simulate(t, { signal: signal as unknown as AbortSignal })
+  t.strictSame([sim.status, haveListeners()], ['open', [true, true, true]])
+  sim.client.close()
+  t.strictSame(haveListeners(), [false, false, false])
+})
