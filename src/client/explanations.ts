@@ -42,10 +42,11 @@ export function explainUnsent ({ state, lastEnd }: ConnectionStatus): ClientErro
 
 /** For a retried request that timed out. `end` is the close of the last connection that sent it. */
 export function explainInterrupted (
-  end: ConnectionEnd, { state }: ConnectionStatus
+  end: ConnectionEnd, { state, lastEnd }: ConnectionStatus
 ): ClientErrorOptions {
   const cause = `the connection closed (${describe(end)})`
-  const status = state.status === 'open' ? '' : ', and the client is not connected'
+  const rejection = lastEnd?.httpStatus ? ` (${describe(lastEnd)})` : ''
+  const status = state.status === 'open' ? '' : `, and the client is not connected${rejection}`
   return explain(`no response within timeoutMs: ${cause}${status}`, end)
 }
 
@@ -65,8 +66,9 @@ function describeOffline (lastEnd: ConnectionEnd | undefined): string {
   return `not connected (${lastEnd ? describe(lastEnd) : 'the first attempt is in progress'})`
 }
 
-function describe ({ code, reason }: ConnectionEnd): string {
-  return reason === '' ? `close code ${code}` : `close code ${code}, ${reason}`
+function describe ({ code, reason, httpStatus }: ConnectionEnd): string {
+  const close = reason === '' ? `close code ${code}` : `close code ${code}, ${reason}`
+  return httpStatus ? `${close}; the upgrade was rejected with HTTP status ${httpStatus}` : close
 }
 
 /** What the `url` function or the WebSocket constructor threw becomes the error's `cause`. */

@@ -1,0 +1,141 @@
+// A call during a long backoff adds an attempt to connect, and changes nothing else.
+import t, { type Test } from 'tap'
+import { createApi, join, readStream } from '../../src/client/index.ts'
+import { acknowledge, simulate, track, type Options, type Simulation } from './simulation.ts'
+
+const DEFAULT_BACKOFF = { firstWaitMs: undefined, maxWaitMs: undefined } as unknown as Options
+/** With the fixed `Math.random`: the delay of an extra attempt, and the longest backoff. */
+const DELAY_MS = 500
+const BACKOFF_MS = 15_000
+/** When the first backoff of that length starts, after waits of 250 ms, 500 ms and so on. */
+const OUTAGE_MS = 15_750
+
+async function simulateOutage (t: Test, options?: Options): Promise<Simulation> {
+  const sim = await simulate(t, { ...DEFAULT_BACKOFF, ...options }, acknowledge)
+  sim.isReachable = false
+  sim.socket.drop()
+  await sim.clock.advance(OUTAGE_MS)
+  return sim
+}
+
+/** Lets time pass, and returns the number of attempts in that time. */
+async function countAttempts (sim: Simulation, ms: number): Promise<number> {
+  const before = sim.sockets.length
+  await sim.clock.advance(ms)
+  return sim.sockets.length - before
+}
+
+const CALLS: Record<string, (client: any) => unknown> = {
+  request: (client) => track(client.request({})),
+  query: (client) => track((createApi(client) as any).count()),
+  stream: (client) => track(readStream((createApi(client) as any).words, undefined).next()),
+  join: (client) => join(client, { event: 'open' } as never, {})
+}
+
+for (const [kind, call] of Object.entries(CALLS)) {
+  void t.test(`a ${kind} connects within a second when the server is back`, async (t) => {
+    const sim = await simulateOutage(t)
+    sim.isReachable = true
+    call(sim.client)
+    t.equal(await countAttempts(sim, DELAY_MS - 1), 0)
+    t.equal(await countAttempts(sim, 1), 1)
+    t.strictSame([sim.status, sim.socket.sent.length], ['open', 1])
+    t.equal(await countAttempts(sim, BACKOFF_MS), 0)
+  })
+}
+
+void t.test('extra attempts are 5 s apart, and leave the backoff and giveUp alone', async (t) => {
+  const failures: number[] = []
+  const sim = await simulateOutage(t, { giveUp: ({ attempts }) => failures.push(attempts) < 0 })
+  const waiting = sim.client.getSnapshot()
+  const startedAt = Date.now()
+  const times: number[] = []
+  sim.client.subscribe(({ status }) => {
+    if (status === 'connecting') times.push(Date.now() - startedAt)
+  })
+  for (let calls = 0; calls < 149; calls++) {
+    track(sim.client.request({}))
+    await sim.clock.advance(100)
+  }
+  t.strictSame(sim.client.getSnapshot(), waiting)
+  await sim.clock.advance(100)
+  t.strictSame(times, [500, 6000, 11_500, BACKOFF_MS])
+  t.strictSame(failures, [1, 2, 3, 4, 5, 6, 7, 8])
+})
+
+void t.test('resends, rejoins, one-way messages and refused calls add no attempt', async (t) => {
+  const sim = await simulate(t, { ...DEFAULT_BACKOFF, queue: { maxMessages: 1 } })
+  track(sim.client.request({}, { retry: true }))
+  join(sim.client, { event: 'open' }, {})
+  await sim.settle()
+  sim.isReachable = false
+  sim.socket.drop()
+  t.equal(await countAttempts(sim, OUTAGE_MS), 6)
+  sim.client.send({})
+  const refused = track(sim.client.request({}))
+  t.equal(await countAttempts(sim, BACKOFF_MS - 1), 0)
+  t.equal(refused.error.code, 'refused')
+})
+
+for (const [code, reason] of [[1012, ''], [1013, ''], [1008, 'rate limit']] as const) {
+  void t.test(`a call adds no attempt directly after a close with ${code}`, async (t) => {
+    const sim = await simulateOutage(t)
+    sim.isReachable = true
+    await sim.clock.advance(BACKOFF_MS)
+    sim.socket.drop(code, reason)
+    track(sim.client.request({}))
+    t.equal(await countAttempts(sim, BACKOFF_MS - 1), 0)
+  })
+}
+
+for (const options of [{ firstWaitMs: 500 }, { maxWaitMs: 30_000 }]) {
+  void t.test(`a call adds no attempt if ${Object.keys(options)[0]} is set`, async (t) => {
+    const sim = await simulateOutage(t, options)
+    track(sim.client.request({}))
+    t.equal(await countAttempts(sim, BACKOFF_MS - 1), 0)
+  })
+}
+
+void t.test('the scheduled attempt replaces an extra one that hangs', async (t) => {
+  const sim = await simulateOutage(t)
+  await sim.clock.advance(BACKOFF_MS - 2000)
+  const prototype = Object.getPrototypeOf(sim.socket)
+  prototype.drop = () => {}
+  track(sim.client.request({}))
+  t.equal(await countAttempts(sim, 1999), 1)
+  const hanging = sim.socket
+  sim.isReachable = true
+  t.equal(await countAttempts(sim, 1), 1)
+  t.strictSame([hanging.readyState, sim.status], [3, 'open'])
+})
+
+void t.test('an extra connection that closes immediately is no failure', async (t) => {
+  const sim = await simulateOutage(t, { giveUp: { attempts: 8 } })
+  const waiting = sim.client.getSnapshot()
+  sim.isReachable = true
+  track(sim.client.request({}))
+  await sim.clock.advance(DELAY_MS)
+  sim.socket.drop(1011)
+  t.strictSame(sim.client.getSnapshot(), { ...waiting, code: 1011 })
+
+  track(sim.client.request({}))
+  await sim.clock.advance(5000 + DELAY_MS)
+  sim.socket.drop(4001)
+  t.match(sim.client.getSnapshot(), { status: 'closed', code: 4001 })
+})
+
+void t.test('an extra connection that lasts resets the backoff', async (t) => {
+  const sim = await simulateOutage(t)
+  sim.isReachable = true
+  track(sim.client.request({}))
+  await sim.clock.advance(DELAY_MS + 5000)
+  sim.socket.drop()
+  t.equal(await countAttempts(sim, 250), 1)
+})
+
+void t.test('close cancels an extra attempt', async (t) => {
+  const sim = await simulateOutage(t)
+  track(sim.client.request({}))
+  sim.client.close()
+  t.equal(sim.clock.pendingTimers, 0)
+})
