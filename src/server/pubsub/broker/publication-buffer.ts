@@ -2,7 +2,7 @@
 export interface Publication {
   readonly topic: string
   readonly payload: Uint8Array
-  /** Presence repairs itself, so a lost presence message is not counted. */
+  /** True for presence, and for others that are repeated if necessary. A loss is not counted. */
   readonly isPresence: boolean
 }
 

@@ -1,0 +1,136 @@
+import type { ThrottledLogger } from '../../throttled-logger.ts'
+import { chunksOf } from './chunks.ts'
+import { encodeAnnouncement, TOPIC } from './envelope.ts'
+
+interface LostTopicsOptions {
+  /** The name of this node. */
+  readonly node: string
+  readonly log: ThrottledLogger
+  /** Publishes to all nodes, and resolves with true if the broker accepts it. Never rejects. */
+  readonly publish: (payload: Uint8Array) => Promise<boolean>
+}
+
+/** How long the broker must have accepted every publication before the losses are announced. */
+const QUIET_MS = 1_000
+/** Above either limit, the names are forgotten and all topics are announced. */
+const MAX_TOPICS = 10_000
+const MAX_TOTAL_LENGTH = 1_000_000
+
+/**
+ * Remembers the plain topics on which this node has lost a publication, and announces them to the
+ * other nodes. Those may have been connected all along, and so know of no gap.
+ *
+ * Losses are numbered. A topic is forgotten only when the broker has accepted an announcement that
+ * was made after its latest loss.
+ */
+export class LostTopics {
+  readonly #options: LostTopicsOptions
+  /** The number of each topic's latest loss. */
+  readonly #topics = new Map<string, number>()
+  #totalLength = 0
+  /** The number of the latest loss, while all topics must be announced. */
+  #lossOfAll: number | undefined
+  #lastLoss = 0
+  /** The current connection to the broker. A call that hangs on it cannot block the next one. */
+  #connection: { isAnnouncing: boolean } | undefined
+  /** In ms of `performance.now()`, like `#announcedAt`. */
+  #quietSince = -Infinity
+  #announcedAt = -Infinity
+  #timer: NodeJS.Timeout | undefined
+
+  constructor (options: LostTopicsOptions) {
+    this.#options = options
+  }
+
+  get isEmpty (): boolean { return this.#lossOfAll === undefined && this.#topics.size === 0 }
+
+  /** True if a loss on this topic may not have been announced yet. */
+  has (topic: string): boolean { return this.#lossOfAll !== undefined || this.#topics.has(topic) }
+
+  /** Records a lost publication. `channel` is the broker's name for its topic. */
+  add (channel: string): void {
+    if (channel.startsWith(TOPIC)) this.#remember(channel.slice(TOPIC.length))
+    this.#restartQuietPeriod()
+  }
+
+  #remember (topic: string): void {
+    if (this.#lossOfAll !== undefined) return this.#rememberAll()
+    if (!this.#topics.has(topic)) this.#totalLength += topic.length
+    this.#topics.set(topic, ++this.#lastLoss)
+    if (this.#topics.size > MAX_TOPICS || this.#totalLength > MAX_TOTAL_LENGTH) this.#rememberAll()
+  }
+
+  #rememberAll (): void {
+    this.#lossOfAll = ++this.#lastLoss
+    this.#topics.clear()
+    this.#totalLength = 0
+  }
+
+  /**
+   * After a failover: what the broker has accepted `since` went to a stale server. Those were
+   * `lost` publications and possibly an announcement, whose topics are no longer known.
+   */
+  onMisled (since: number, lost: number): void {
+    if (lost > 0 || this.#announcedAt >= since) this.#rememberAll()
+  }
+
+  onUp (): void {
+    this.#connection = { isAnnouncing: false }
+    this.#restartQuietPeriod()
+  }
+
+  onDown (): void { this.#connection = undefined }
+
+  /** Before a shutdown, announces without waiting for a quiet period. Makes no later attempt. */
+  async stop (): Promise<void> {
+    const isUp = this.#connection !== undefined
+    this.onDown()
+    clearTimeout(this.#timer)
+    if (isUp && !this.isEmpty) await this.#announce()
+  }
+
+  #restartQuietPeriod (): void {
+    this.#quietSince = performance.now()
+    if (this.#timer === undefined) void this.#announceWhenQuiet()
+  }
+
+  async #announceWhenQuiet (): Promise<void> {
+    this.#timer = undefined
+    const connection = this.#connection
+    if (connection === undefined || connection.isAnnouncing || this.isEmpty) return
+    const waitMs = this.#quietSince + QUIET_MS - performance.now()
+    if (waitMs > 0) {
+      this.#timer = setTimeout(() => { void this.#announceWhenQuiet() }, waitMs).unref()
+      return
+    }
+    connection.isAnnouncing = true
+    await this.#announce()
+    connection.isAnnouncing = false
+    this.#restartQuietPeriod()
+  }
+
+  async #announce (): Promise<void> {
+    const { node, log, publish } = this.#options
+    const lastLoss = this.#lastLoss
+    const topics = this.#lossOfAll === undefined ? this.#topics.size : 'all'
+    const announcements = topics === 'all'
+      ? [{ all: true } as const]
+      : Array.from(chunksOf(this.#topics.keys()), (chunk) => ({ topics: chunk }))
+    const receipts = await Promise.all(
+      announcements.map((announcement) => publish(encodeAnnouncement(node, announcement)))
+    )
+    if (receipts.includes(false)) return
+    this.#announcedAt = performance.now()
+    this.#forgetUpTo(lastLoss)
+    log.logThrottled('info', { topics }, 'lost publications are announced to the other nodes')
+  }
+
+  #forgetUpTo (lastLoss: number): void {
+    if (this.#lossOfAll !== undefined && this.#lossOfAll <= lastLoss) this.#lossOfAll = undefined
+    for (const [topic, loss] of this.#topics) {
+      if (loss > lastLoss) continue
+      this.#topics.delete(topic)
+      this.#totalLength -= topic.length
+    }
+  }
+}
