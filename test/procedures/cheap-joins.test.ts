@@ -28,14 +28,14 @@ void t.test('a route without rateLimit says so to a join that asks', async (t) =
 })
 
 void t.test('a route with any rateLimit does not answer asksLimit', async (t) => {
-  for (const rateLimit of [{ messages: 1000, intervalMs: 1000 }, { bytes: 1e7, intervalMs: 1000 }]) {
+  for (const rateLimit of [{ messages: 99, intervalMs: 1000 }, { bytes: 1e7, intervalMs: 1000 }]) {
     const { peer } = await start(t, { room }, { options: { rateLimit } })
     peer.send({ $call: 'room', kind: 'join', ref: 1, asksLimit: true })
     t.strictSame(await peer.next(), { $reply: 1, ...NO_TOPICS })
   }
 })
 
-void t.test('leaving and joining again needs no hash and no stack trace', async (t) => {
+void t.test('leaving and joining again needs no hash, stack trace or timer', async (t) => {
   const reasons: Error[] = []
   const watch = procedure.join({
     message: z.string(),
@@ -44,14 +44,16 @@ void t.test('leaving and joining again needs no hash and no stack trace', async 
       void call.subscribe('room')
     }
   })
-  const { peer } = await start(t, { watch }, { zod: true })
+  const { peer } = await start(t, { watch }, { zod: true, options: { terminateTimeoutMs: 4321 } })
   const { topics } = await peer.enter('watch', 1)
   const hashes = t.capture(crypto, 'createHash', crypto.createHash)
+  const timers = t.capture(globalThis, 'setTimeout', setTimeout)
   const { stackTraceLimit } = Error
   peer.leave(1)
 
   t.strictSame((await peer.enter('watch', 2)).topics, topics)
   t.equal(hashes().length, 0)
+  t.strictSame(timers().filter(({ args }) => args[1] === 4321), [])
   t.strictSame(reasons.map(({ stack }) => stack), [
     'FastifyError: The client has cancelled this call'
   ])

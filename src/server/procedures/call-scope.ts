@@ -113,7 +113,7 @@ export abstract class CallScope extends Scope {
   /** Runs application code in the async context in which the call's handler has run. */
   protected abstract enter<Result> (run: () => Result): Result
   /** Calls `run`, which never rejects, as soon as the cleanups may start. */
-  protected abstract scheduleCleanups (run: () => Promise<void>): void
+  protected abstract scheduleCleanups (run: () => Promise<void> | undefined): void
   protected abstract reportCleanup (error: unknown): void
 
   #cleanUpIfDue (): void {
@@ -123,15 +123,25 @@ export abstract class CallScope extends Scope {
   }
 
   /** Runs them in reverse order, synchronously as long as they are. */
-  async #runCleanups (): Promise<void> {
+  #runCleanups (): Promise<void> | undefined {
     for (let next = this.#cleanups?.pop(); next !== undefined; next = this.#cleanups?.pop()) {
       try {
         const running = next()
-        if (isThenable(running)) await running
+        if (isThenable(running)) return this.#runCleanupsAfter(running)
       } catch (error) {
         this.reportCleanup(error)
       }
     }
     this.#isCleaningUp = false
+    return undefined
+  }
+
+  async #runCleanupsAfter (running: PromiseLike<unknown>): Promise<void> {
+    try {
+      await running
+    } catch (error) {
+      this.reportCleanup(error)
+    }
+    await this.#runCleanups()
   }
 }

@@ -7,8 +7,8 @@ export interface Cleanup {
   readonly isSerial: boolean
   /** True for a join that a disconnect has ended. Queued mutations may still rely on its lock. */
   readonly followsMailbox: boolean
-  /** Never rejects. */
-  readonly run: () => Promise<void>
+  /** Never rejects. Returns undefined if all cleanups were synchronous. */
+  readonly run: () => Promise<void> | undefined
   readonly report: (error: unknown) => void
 }
 
@@ -36,7 +36,7 @@ export class CleanupQueue {
       this.#afterMailbox.push(cleanup)
     } else if (isSerial && callbackRuns) this.#afterCallback.push(cleanup)
     // Not inside the code that has ended the call, such as `app.websock.revoke`.
-    else this.#watch(cleanup, Promise.resolve().then(cleanup.run))
+    else this.#watch(cleanup, Promise.resolve().then(() => this.#run(cleanup)))
   }
 
   /**
@@ -51,14 +51,17 @@ export class CleanupQueue {
     if (this.#afterCallback.length === 0) return this.#running
     const due = this.#afterCallback
     this.#afterCallback = []
-    for (const cleanup of due) this.#watch(cleanup, cleanup.run())
+    for (const cleanup of due) this.#watch(cleanup, this.#run(cleanup))
     // A cleanup can end other calls, and so add more.
     return this.start(isLast)
   }
 
-  #watch ({ isSerial, report }: Cleanup, running: Promise<void>): void {
+  /** Runs them within the time limit. Synchronous cleanups need no timer and no promise. */
+  #run ({ run, report }: Cleanup): Promise<void> | undefined {
+    const running = run()
+    if (running === undefined) return undefined
     const { io: { loop }, limits: { terminateTimeoutMs: ms } } = this.#connection
-    const limited = new Promise<void>((resolve) => {
+    return new Promise<void>((resolve) => {
       const timeout = new StallAwareTimeout(loop, ms, () => {
         report(new FST_WEBSOCK_CALLBACK_TIMEOUT('a cleanup of call.defer', ms, ''))
         resolve()
@@ -68,6 +71,10 @@ export class CleanupQueue {
         resolve()
       })
     })
+  }
+
+  #watch ({ isSerial }: Cleanup, limited: Promise<void> | undefined): void {
+    if (limited === undefined) return
     this.#connection.tasks.delayTerminate(limited)
     if (!isSerial) return
     const all = Promise.all([this.#running, limited]).then(() => {

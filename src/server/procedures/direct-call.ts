@@ -194,7 +194,7 @@ export class DirectCall extends CallScope implements CallSource {
 
   protected override get getLog (): Log { return () => this.#owner.log }
   protected override enter<Result> (run: () => Result): Result { return run() }
-  protected override scheduleCleanups (run: () => Promise<void>): void {
+  protected override scheduleCleanups (run: () => Promise<void> | undefined): void {
     this.#runningCleanups = run()
   }
 
