@@ -1,3 +1,4 @@
+import type { OutgoingFrame } from '../../wire/frame.ts'
 import type { JoinFields } from '../../wire/join.ts'
 import type { RequestRef } from '../../wire/reply.ts'
 import type { Cursor } from '../connection/ports.ts'
@@ -14,6 +15,7 @@ import { PreparedMessage } from '../transport/prepared-message.ts'
 import { broadcastTagOf } from './broadcast-tag.ts'
 import type { CallScope } from './call-scope.ts'
 import type { JoinMethods } from './context.ts'
+import { OwnCode } from './own-code.ts'
 import type { CallResources } from './resources.ts'
 import { FOLLOWERS, RESOLVED, type ProcedureSubscriber } from './subscriber.ts'
 
@@ -28,6 +30,7 @@ const NOT_FOLLOWED: Followed = { recovered: false, position: '' }
 
 /** Implements what `call` has in addition in a join's handler. Created when that handler starts. */
 export class JoinHandle implements JoinMethods {
+  readonly ownCode = new OwnCode()
   readonly #call: JoiningCall
   readonly #resources: CallResources
   readonly #subscriber: ProcedureSubscriber
@@ -83,7 +86,7 @@ export class JoinHandle implements JoinMethods {
       throw new FST_WEBSOCK_INVALID_CALL('subscribe', 'with a `message` schema or a listener')
     }
     if (call.hasEnded) return RESOLVED
-    if (listener !== undefined) this.#resources.listeners.listen(call, name, listener)
+    if (listener !== undefined) this.#resources.listeners.listen(call, name, listener, this.ownCode)
     const isNew = this.#subscriber.subscriptions.find(call, name) === undefined
     const confirmed = this.#subscriber.subscribe(call, name)
     if (isNew && call.isAnswered && !call.hasEnded) {
@@ -96,8 +99,22 @@ export class JoinHandle implements JoinMethods {
   send (message: unknown): void {
     const call = this.#call
     if (call.hasEnded) return
-    const frame = call.procedure.encoder.message(call.ref, message)
-    this.#subscriber.broadcast(new PreparedMessage(frame), call)
+    const frame = this.#encode(message)
+    if (frame !== undefined) this.#subscriber.broadcast(new PreparedMessage(frame), call)
+  }
+
+  /** For a message that cannot be sent, it throws only into the join's handler or listeners. */
+  #encode (message: unknown): OutgoingFrame | undefined {
+    const call = this.#call
+    try {
+      return call.procedure.encoder.message(call.ref, message)
+    } catch (err) {
+      if (this.ownCode.isRunning) throw err
+      const { connection } = this.#resources
+      connection.telemetry.callbackFailed('call.send', err, connection, call.procedure.path)
+      call.logThrottled('error', { err }, 'a message of `call.send` cannot be sent, and is skipped')
+      return undefined
+    }
   }
 
   track (topic: string | Topic, key: string, meta?: unknown): void {

@@ -3,6 +3,7 @@ import { Holdings, type Holding } from '../connection/requests/holdings.ts'
 import type { Scope } from '../connection/requests/scope.ts'
 import { FST_WEBSOCK_TOO_MANY_JOINS } from '../errors.ts'
 import type { TopicListener } from '../pubsub/listener.ts'
+import type { OwnCode } from './own-code.ts'
 
 /** Each listener multiplies the work for one change of presence. */
 const MAX_LISTENERS_PER_TOPIC = 16
@@ -17,14 +18,15 @@ export class Listeners extends Holdings<TopicListener<never>> {
   }
 
   /** Adds a listener for a scope that has not ended. Throws FST_WEBSOCK_TOO_MANY_JOINS. */
-  listen (scope: Scope, topic: string, listener: TopicListener<never>): void {
+  listen (scope: Scope, topic: string, listener: TopicListener<never>, ownCode: OwnCode): void {
     if (this.holdersOf(topic).length >= MAX_LISTENERS_PER_TOPIC) {
       throw new FST_WEBSOCK_TOO_MANY_JOINS(MAX_LISTENERS_PER_TOPIC, 'listeners of one topic')
     }
     // Pub/sub identifies a listener by its object, which calls may share.
     const own = Object.create(null) as Record<string, unknown>
     for (const name of ['handleInfo', 'handlePresence'] as const) {
-      own[name] = listener[name]?.bind(listener)
+      const callback = listener[name]?.bind(listener)
+      if (callback !== undefined) own[name] = (event: never) => ownCode.run(() => callback(event))
     }
     this.#topics.listen(topic, own)
     this.add(scope, topic, own)

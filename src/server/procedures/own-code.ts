@@ -1,0 +1,60 @@
+import { randomUUID } from 'node:crypto'
+import { isThenable } from '../foreign-value.ts'
+
+/**
+ * Runs the handler and the listeners of one join, and tells whether an exception would reach one of
+ * them. Anywhere else, as in a timer, it would end the process or fail somebody else's call.
+ *
+ * A timer can fire while the handler awaits, and it inherits the handler's `AsyncLocalStorage`
+ * context. What tells the two apart is V8's async stack trace, which lists the functions that await
+ * the running code. It is read only after a mistake.
+ */
+export class OwnCode {
+  /** How many calls of `run` are on the stack. */
+  #depth = 0
+  /** How many of their promises are pending. */
+  #pending = 0
+  /** Awaits those promises. Each join has its own function, which a stack trace can identify. */
+  #follow: ((running: PromiseLike<unknown>) => Promise<unknown>) | undefined
+
+  run (code: () => unknown): unknown {
+    this.#depth++
+    try {
+      const value = code()
+      return isThenable(value) ? (this.#follow ??= this.#buildFollow())(value) : value
+    } finally {
+      this.#depth--
+    }
+  }
+
+  #buildFollow (): (running: PromiseLike<unknown>) => Promise<unknown> {
+    return async (running) => {
+      this.#pending++
+      try {
+        return await running
+      } finally {
+        this.#pending--
+      }
+    }
+  }
+
+  /** True if the caller is called or awaited by code that `run` has started. */
+  get isRunning (): boolean {
+    if (this.#depth > 0) return true
+    if (this.#pending === 0) return false
+    const name = `join_${randomUUID()}`
+    Object.defineProperty(this.#follow, 'name', { value: name })
+    return captureStack().includes(name)
+  }
+}
+
+function captureStack (): string {
+  const { stackTraceLimit } = Error
+  // Unlike an assignment, this does not throw under `--frozen-intrinsics`.
+  Reflect.set(Error, 'stackTraceLimit', Infinity)
+  try {
+    return String(new Error().stack)
+  } finally {
+    Reflect.set(Error, 'stackTraceLimit', stackTraceLimit)
+  }
+}
