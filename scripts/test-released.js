@@ -79,7 +79,8 @@ function createQueue () {
 }
 
 function runOwnTests () {
-  const files = filesBelow(ROOT, 'test/released').filter((file) => file.endsWith('.test.ts'))
+  const files = filesBelow(ROOT, 'test/released')
+    .filter((file) => file.endsWith('.test.ts') && !file.endsWith('.campaign.test.ts'))
   return run('test/released', ROOT, tapCommand(files))
 }
 

@@ -36,6 +36,6 @@ function findFiles ({ names, flag }) {
   const flagImport = new RegExp(`^import \\{.*\\b${flag}\\b.*/scale\\.ts'$`, 'm')
   return readdirSync(join(ROOT, 'test'), { recursive: true })
     .map((file) => `test/${file}`)
-    .filter((file) => file.endsWith('.test.ts') && !/\/(node_modules|released)\//.test(file))
+    .filter((file) => file.endsWith('.test.ts') && !file.includes('/node_modules/'))
     .filter((file) => names.test(file) || flagImport.test(readFileSync(join(ROOT, file), 'utf8')))
 }
