@@ -8,6 +8,7 @@ const fs = require('node:fs')
 const { tmpdir } = require('node:os')
 const { join } = require('node:path')
 const corrected = require('../test/released/corrected.js')
+const earlyBreaks = require('../test/released/early-breaks.js')
 const releases = require('../test/released/releases.json')
 const unportable = require('../test/released/unportable.js')
 const { checkOut } = require('./released/checkout.js')
@@ -96,9 +97,11 @@ async function runTests (checkout, later) {
   return true
 }
 
-/** Returns the environment variables that make tap skip corrected and unportable tests. */
+/** Returns the environment variables that make tap skip the listed tests of a release. */
 function withoutSkipped (version) {
-  const patterns = [corrected, unportable].flatMap(Object.values).flatMap(Object.entries)
+  const patterns = [corrected, earlyBreaks, unportable]
+    .flatMap(Object.values)
+    .flatMap(Object.entries)
     .filter(([, { releases }]) => releases.includes(version))
     .filter(([, { fromNode = 0 }]) => NODE_MAJOR >= fromNode)
     .map(([title]) => title.replace(/[$()*+./?[\\\]^{|}]/g, '\\$&'))

@@ -21,19 +21,7 @@ module.exports = {
   'test/client/messages.test.ts': {
     'a message that cannot be encoded throws, and is not sent': {
       releases: ['0.4.0'],
-      reason: 'it expects a Buffer to throw, which broke programs for 0.3.0'
-    }
-  },
-  'test/connection/task-order.test.ts': {
-    'a broadcast from the callback does not overtake its task': {
-      releases: ['0.5.0'],
-      reason: "the task's messages overtook the result, which broke programs for 0.4.0"
-    }
-  },
-  'test/connection/tasks.test.ts': {
-    'what a task sends at once follows the result of its callback': {
-      releases: ['0.4.0'],
-      reason: 'a `ws.send` of the callback overtook the earlier calls of its task'
+      reason: 'sending a Buffer threw, which crashed programs for 0.3.0'
     }
   },
   'test/engines/local.test.ts': {
@@ -58,7 +46,7 @@ module.exports = {
   'test/messages/validation.test.ts': {
     "a send schema strips; what it cannot serialize is the handler's error": {
       releases: ['0.4.0'],
-      reason: 'it expects a Buffer to close with 1011, which broke programs for 0.3.0'
+      reason: 'sending a Buffer closed the connections of programs for 0.3.0 with 1011'
     }
   },
   'test/pubsub/cluster.test.ts': {
