@@ -24,3 +24,13 @@ void t.test('a released test still notices every other difference', async (t) =>
     t.equal(strict(found, wanted).match, false, name)
   }
 })
+
+void t.test('a released test sees every log entry except the listed new ones', async (t) => {
+  const messages: string[] = []
+  const stream = { write: (line: string) => { messages.push(JSON.parse(line).msg) } }
+  // Loaded after `acceptAdditions`, as in a released test.
+  const log = require('fastify')({ logger: { stream } }).log.child({ route: '/' })
+  log.warn({ a: 1 }, 'GET:/: the `info` schema has a transform')
+  log.warn({ a: 1 }, 'the mailbox is full')
+  t.strictSame(messages, ['the mailbox is full'])
+})
