@@ -1,0 +1,73 @@
+import type { Server } from 'node:http'
+import type { FastifyInstance } from 'fastify'
+import type { ResolvedOptions } from '../options/options.ts'
+import { drain } from './drain.ts'
+import type { PluginContext } from './route.ts'
+import { RunningRequests } from './running-requests.ts'
+
+/**
+ * Returns the preClose hook. It drains the connections, and stops pub/sub as soon as no HTTP
+ * request is running, because a request may still broadcast.
+ */
+export function createShutdown (
+  instance: FastifyInstance, options: ResolvedOptions, plugin: PluginContext
+): () => Promise<void> {
+  const requests = new RunningRequests()
+  // Without an engine, pub/sub keeps working after it has stopped.
+  if (options.engine !== undefined) requests.watch(instance)
+  return () => {
+    const deadline = performance.now() + options.drain.timeoutMs
+    const drained = closeConnections(instance, options, plugin)
+    const stopped = drained.then(async () => {
+      await requests.finished(deadline - performance.now())
+      await plugin.topics.stop()
+    })
+    delayOnCloseHooks(instance.server, stopped)
+    // The hook must not wait for requests: a later hook, or `forceCloseConnections`, may end them.
+    return delayServerClose(instance, drained.then(() => requests.isIdle ? stopped : undefined))
+  }
+}
+
+/** Closes the connections that `server.close()` would wait for. Every step has a timeout. */
+async function closeConnections (
+  instance: FastifyInstance, options: ResolvedOptions, { gate, registry }: PluginContext
+): Promise<void> {
+  const { shutdownCode } = options
+  gate.close()
+  for (const websocket of instance.websocketServer.clients) websocket.close(shutdownCode)
+  await drain(registry, options.drain, shutdownCode)
+}
+
+/**
+ * Delays the app's onClose hooks, which may close the broker's client, until `stopped` has settled.
+ * Fastify runs them when `server.close()` calls back.
+ */
+function delayOnCloseHooks (server: Server, stopped: Promise<void>): void {
+  const close = server.close.bind(server)
+  server.close = (done) => close((error) => { void stopped.finally(() => done?.(error)) })
+}
+
+/**
+ * Delays closing the server until `ended` has resolved.
+ *
+ * Fastify limits a preClose hook to `pluginTimeout`, but a drain can take longer. So the hook
+ * returns just before that timeout, and the remaining wait moves into `server.close()`, which has
+ * no timeout. Until then, upgrades are still rejected with 503 and no onClose hook runs.
+ */
+async function delayServerClose (instance: FastifyInstance, ended: Promise<void>): Promise<void> {
+  const { server, initialConfig: { pluginTimeout = 0 } } = instance
+  if (pluginTimeout === 0) return await ended
+  let timer: NodeJS.Timeout | undefined
+  const late = new Promise<void>((resolve) => {
+    timer = setTimeout(() => {
+      const close = server.close.bind(server)
+      server.close = (done) => {
+        void ended.finally(() => close(done))
+        return server
+      }
+      resolve()
+    }, pluginTimeout * 0.9)
+  })
+  await Promise.race([ended, late])
+  clearTimeout(timer)
+}
