@@ -83,6 +83,25 @@ for (const fault of ['lose the request', 'time out'] as const) {
   })
 }
 
+void t.test('the state has the HTTP status of a rejection over either transport', async (t) => {
+  const { url } = await startWithHook(t, async () => 401)
+  const Socket = withPolling(WebSocket)
+  const { client } = dial(t, url('/'), Socket)
+  const ends = new Set<string>()
+  client.subscribe((state) => {
+    if (state.status !== 'waiting') return
+    ends.add([Socket.transport, state.code, state.reason, state.httpStatus].join())
+  })
+  await until(() => ends.size >= 2)
+  t.strictSame([...ends], ['websocket,1006,failed,401', 'polling,1006,,401'])
+})
+
+void t.test('the error of a request names the status of a rejected polling attempt', async (t) => {
+  const { url } = await startWithHook(t, async () => 401)
+  const { client } = dial(t, url('/'), PollingWebSocket, { giveUp: { attempts: 1 } })
+  await t.rejects(client.request({}), { message: /HTTP status 401/ })
+})
+
 void t.test('an attempt that is abandoned during a slow hook does not open', async (t) => {
   const hook = gate()
   let isInHook = false

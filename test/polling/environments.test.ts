@@ -1,7 +1,6 @@
 // What browsers and React Native do differently from Node. `browser.long.test.ts` uses Chromium.
 import t, { type Test } from 'tap'
 import { PollingWebSocket } from '../../src/client/polling/index.ts'
-import { decodeUtf8 } from '../../src/client/polling/utf8.ts'
 import { until } from '../helpers/until.ts'
 import { dial, startPolling } from './helpers.ts'
 
@@ -87,5 +86,4 @@ void t.test('carries text without TextEncoder and TextDecoder', async (t) => {
   await until(() => received.length === 4)
   socket.close()
   t.strictSame(received, [...texts, 'a\ufffdb'])
-  t.equal(decodeUtf8(new Uint8Array([0x61, 0xff, 0x62])), 'a\ufffdb')
 })

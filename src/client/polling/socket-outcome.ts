@@ -1,14 +1,14 @@
 import { STABLE_CONNECTION_MS } from '../backoff.ts'
 import { ABNORMAL } from '../close-causes.ts'
 import type { WebSocketLike } from '../types.ts'
+import { readUpgradeStatus, type SocketErrorEvent } from '../upgrade-status.ts'
 
 export interface ObservableSocket extends WebSocketLike {
   addEventListener (type: string, listener: (event: SocketEvent) => void): void
 }
 
-interface SocketEvent {
+interface SocketEvent extends SocketErrorEvent {
   readonly code?: number
-  readonly message?: string
 }
 
 /**
@@ -44,12 +44,13 @@ export function onOutcome (socket: ObservableSocket, report: (outcome: Outcome) 
   }
 }
 
-function classify ({ code = ABNORMAL, message }: SocketEvent, openedAt?: number): Outcome {
-  if (code !== ABNORMAL) return 'worked'
+function classify (event: SocketEvent, openedAt: number | undefined): Outcome {
+  if ((event.code ?? ABNORMAL) !== ABNORMAL) return 'worked'
   if (openedAt !== undefined) {
     return Date.now() - openedAt >= STABLE_CONNECTION_MS ? 'worked' : 'failed'
   }
+  const status = readUpgradeStatus(event)
   // Browsers do not reveal the status.
-  const status = Number(/response: (\d{3})/.exec(message ?? '')?.[1])
-  return status < FIRST_SERVER_ERROR && status !== TOO_MANY_REQUESTS ? 'failed' : 'rejected'
+  if (status === undefined) return 'rejected'
+  return status >= FIRST_SERVER_ERROR || status === TOO_MANY_REQUESTS ? 'rejected' : 'failed'
 }
