@@ -18,6 +18,7 @@ import type { JoinMethods } from './context.ts'
 import { OwnCode } from './own-code.ts'
 import type { CallResources } from './resources.ts'
 import { FOLLOWERS, RESOLVED, type ProcedureSubscriber } from './subscriber.ts'
+import type { UpdatedJoin } from './topic-updates.ts'
 
 export interface JoiningCall extends CallScope {
   readonly ref: RequestRef
@@ -27,9 +28,11 @@ export interface JoiningCall extends CallScope {
 }
 
 const NOT_FOLLOWED: Followed = { recovered: false, position: '' }
+/** After this many `{ $to, topics }` frames, those of a join are coalesced. */
+const MAX_IMMEDIATE_UPDATES = 16
 
 /** Implements what `call` has in addition in a join's handler. Created when that handler starts. */
-export class JoinHandle implements JoinMethods {
+export class JoinHandle implements JoinMethods, UpdatedJoin {
   readonly ownCode = new OwnCode()
   readonly #call: JoiningCall
   readonly #resources: CallResources
@@ -38,6 +41,7 @@ export class JoinHandle implements JoinMethods {
   #since: string
   #cursor: Cursor | undefined
   #followed = NOT_FOLLOWED
+  #updateCount = 0
 
   constructor (call: JoiningCall, resources: CallResources, since: string) {
     this.#call = call
@@ -69,6 +73,11 @@ export class JoinHandle implements JoinMethods {
   /** Resolves when the stored messages of its kept topic are sent. Undefined without one. */
   flushHistory (): Promise<void> | undefined { return this.#cursor?.flush() }
 
+  encodeTopics (): OutgoingFrame | undefined {
+    const { hasEnded, procedure, ref } = this.#call
+    return hasEnded ? undefined : procedure.encoder.control({ $to: ref, topics: this.#tags })
+  }
+
   get #tags (): string[] {
     const call = this.#call
     const topics = this.#subscriber.subscriptions.topicsOf(call)
@@ -89,11 +98,17 @@ export class JoinHandle implements JoinMethods {
     if (listener !== undefined) this.#resources.listeners.listen(call, name, listener, this.ownCode)
     const isNew = this.#subscriber.subscriptions.find(call, name) === undefined
     const confirmed = this.#subscriber.subscribe(call, name)
-    if (isNew && call.isAnswered && !call.hasEnded) {
-      const frame = call.procedure.encoder.control({ $to: call.ref, topics: this.#tags })
-      sendOrClose(this.#resources.connection, frame)
-    }
+    if (isNew && call.isAnswered) this.#updateTopics(name)
     return confirmed
+  }
+
+  /** Tells the client of a topic that the reply has not listed. */
+  #updateTopics (added: string): void {
+    if (++this.#updateCount > MAX_IMMEDIATE_UPDATES) {
+      return this.#subscriber.topicUpdates.add(this, added)
+    }
+    const frame = this.encodeTopics()
+    if (frame !== undefined) sendOrClose(this.#resources.connection, frame)
   }
 
   send (message: unknown): void {
