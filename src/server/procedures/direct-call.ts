@@ -7,12 +7,13 @@ import { ReplyError, type ReplyProblem } from '../../wire/reply.ts'
 import { logCallbackFailure } from '../connection/log.ts'
 import { checkAppendable } from '../connection/membership.ts'
 import type { Topics } from '../connection/ports.ts'
+import { CallLog, logsDebug } from '../connection/requests/call-log.ts'
 import { describeFailure, toReplyError } from '../connection/requests/problem.ts'
 import { FST_WEBSOCK_CANCELLED } from '../errors.ts'
 import { ignoreRejection } from '../foreign-value.ts'
 import type { AppendOptions } from '../handler/topic-context.ts'
 import type { KeptTopic } from '../handler/topic.ts'
-import type { Log } from '../log.ts'
+import { childOf, type Log } from '../log.ts'
 import { Mismatch } from '../messages/check.ts'
 import { CallScope } from './call-scope.ts'
 import type { CompiledProcedure } from './compiled.ts'
@@ -49,6 +50,8 @@ export class DirectCall extends CallScope implements CallSource {
   readonly #owner: DirectCallOwner
   readonly #givenSignal: AbortSignal | undefined
   #key: string | undefined
+  #log: FastifyBaseLogger | undefined
+  #callLog: CallLog | undefined
   #invalidInput: ReplyError | undefined
   #appends: Array<Promise<unknown>> | undefined
   #runningCleanups: Promise<void> | undefined
@@ -72,6 +75,7 @@ export class DirectCall extends CallScope implements CallSource {
       await this.#awaitAppends()
       const { result } = decode(this.procedure.encoder.result(null, value).data)
       if (this.nextState !== undefined) this.#owner.state = this.nextState
+      this.#callLog?.succeeded()
       return result
     } catch (error) {
       throw this.#fail(error)
@@ -106,6 +110,7 @@ export class DirectCall extends CallScope implements CallSource {
       // A stream that was cut short must not look complete.
       if (!stream.isComplete && !this.#isLeft) this.beforeStep()
       await this.#awaitAppends()
+      if (!this.hasEnded) this.#callLog?.succeeded()
     } catch (error) {
       throw this.#fail(error)
     } finally {
@@ -126,12 +131,16 @@ export class DirectCall extends CallScope implements CallSource {
         if (this.#isLeft) throw this.#fail(error)
         if (!isAbort(error, this.reason)) this.logLateFailure(error, 'procedure')
       })
-      .finally(() => this.settle())
+      .finally(() => {
+        this.#logCancellation()
+        this.settle()
+      })
     ignoreRejection(this.#stopping)
   }
 
   #run (given: unknown): unknown {
-    const { acceptsDates, checkInput } = this.procedure
+    const { acceptsDates, checkInput, path } = this.procedure
+    if (logsDebug(this.#owner.log)) this.#callLog = new CallLog(this.getLog, path, this.key)
     if (this.#givenSignal?.aborted === true) this.handleEvent()
     else this.#givenSignal?.addEventListener('abort', this)
     const frame = acceptsDates ? markDates({ input: given }, true) : { input: given }
@@ -160,16 +169,27 @@ export class DirectCall extends CallScope implements CallSource {
   #fail (error: unknown): unknown {
     const isAborted = this.reason !== undefined && isAbort(error, this.reason)
     this.end(error ?? null)
-    if (error instanceof DeclaredError) return this.#asReceived(error)
-    return isAborted || error === this.#invalidInput ? error : this.#applyMapError(error)
+    if (isAborted) this.#logCancellation()
+    if (error instanceof DeclaredError) {
+      this.#callLog?.failed(toReplyError(error))
+      return this.#asReceived(error)
+    }
+    const invalid = this.#invalidInput
+    if (invalid !== undefined) this.#callLog?.failed(invalid)
+    if (isAborted || error === invalid) return error
+    const thrown = this.#applyMapError(error)
+    this.#callLog?.failed(toReplyError(thrown), { err: error })
+    return thrown
   }
+
+  #logCancellation (): void { this.#callLog?.failed(toReplyError(new FST_WEBSOCK_CANCELLED())) }
 
   /** Returns what a client would get for a replaced error, with the original as its `cause`. */
   #applyMapError (error: unknown): unknown {
     const { mapped, errors: [, thrownByMapError] } = describeFailure(error, this.#owner)
     if (Object.is(mapped, error)) return error
     if (thrownByMapError !== undefined) {
-      logCallbackFailure(() => this.log, thrownByMapError, 'mapError', this.procedure.path)
+      logCallbackFailure(this.getLog, thrownByMapError, 'mapError', this.procedure.path)
     }
     const cause = { value: error, writable: true, configurable: true }
     return Object.defineProperty(this.#asReceived(mapped), 'cause', cause)
@@ -199,15 +219,19 @@ export class DirectCall extends CallScope implements CallSource {
   }
 
   protected override reportCleanup (error: unknown): void {
-    logCallbackFailure(() => this.log, error, 'call.defer', this.procedure.path)
+    logCallbackFailure(this.getLog, error, 'call.defer', this.procedure.path)
   }
 
   // ── the members of `call`
 
   get key (): string { return (this.#key ??= randomUUID()) }
   get server (): FastifyInstance { return this.#owner.server }
-  get log (): FastifyBaseLogger { return this.#owner.log }
   revokeOn (): Promise<void> { return RESOLVED }
+
+  get log (): FastifyBaseLogger {
+    const bindings = { procedure: this.procedure.path, ref: this.key }
+    return (this.#log ??= childOf<FastifyBaseLogger>(this.#owner.log, bindings))
+  }
 
   append (topic: KeptTopic, message: unknown, options?: AppendOptions): Promise<Position> {
     checkAppendable(topic)
