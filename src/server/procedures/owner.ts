@@ -1,7 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import type { AsyncContext } from '../async-context.ts'
 import type { Membership } from '../connection/membership.ts'
-import type { PendingQuestions } from '../connection/pending-questions.ts'
 import type { ExchangeOwner } from '../connection/requests/exchange.ts'
 import type { Scopes, ScopesOwner } from '../connection/requests/scopes.ts'
 import type { Tasks } from '../connection/tasks.ts'
@@ -16,7 +15,7 @@ export type CallsOwner = ExchangeOwner & ScopesOwner & Pick<AsyncContext, 'enter
   readonly scopes: Scopes
   readonly tasks: Tasks
   readonly signal: AbortSignal
-  readonly askedQuestions: PendingQuestions | undefined
+  readonly askedQuestions: { isClosedError (error: unknown): boolean } | undefined
   readonly hasRunningTasks: boolean
   readonly hasOverflowed: boolean
   refundMessage (bytes: number): void
