@@ -42,6 +42,11 @@ export class SendQueue {
     this.#isolation = new Isolation(codecs, () => this.flush())
   }
 
+  /** True during `onOpen`, when a new message is written ahead of all queued ones. */
+  get isOvertaking (): boolean {
+    return !this.#isStarted && this.#connection.openSocket !== undefined
+  }
+
   /** Writes a message, or queues it behind those that are waiting. */
   send (message: OutgoingMessage): SendResult {
     const { maxBufferedBytes = DEFAULT_MAX_BUFFERED_BYTES } = this.#options
