@@ -47,6 +47,10 @@ export function rejectsMessage ({ code }: ConnectionEnd): boolean {
   return code === INVALID_PAYLOAD || code === MESSAGE_TOO_BIG
 }
 
+export function isCrash ({ code }: ConnectionEnd): boolean {
+  return code === INTERNAL_ERROR
+}
+
 export function isMessageTooBig ({ code }: ConnectionEnd): boolean {
   return code === MESSAGE_TOO_BIG
 }

@@ -1,8 +1,9 @@
 import { STABLE_CONNECTION_MS } from './backoff.ts'
-import { isMessageTooBig, rejectsMessage, suggestsBadMessage } from './close-causes.ts'
+import { isCrash, isMessageTooBig, rejectsMessage, suggestsBadMessage } from './close-causes.ts'
 import type { Codecs } from './codecs.ts'
 import { startTimer, type Timer } from './environment.ts'
 import type { OutgoingMessage } from './outgoing-message.ts'
+import { ResendWait } from './resend-wait.ts'
 import type { ConnectionEnd } from './types.ts'
 import { Unanswered } from './unanswered.ts'
 
@@ -26,8 +27,10 @@ type Mode = 'off' | 'in-turns' | 'alone'
  * unanswered messages are resent one at a time, until a connection has lasted five seconds.
  *
  * - After 1009 the largest unanswered message is blamed: if any exceeds the limit, that one does.
+ *   The size limit closes without a reason. A 1009 with one is a handler's, and treated like 1007.
  * - After 1007 a message is blamed if it was the only unanswered one, or was resent alone.
  * - After 1011 none is blamed, because a handler that has crashed once may succeed the next time.
+ *   See `ResendWait` for the requests that would be lost with a resend.
  *
  * Example with three requests, of which the server cannot decode B:
  *
@@ -38,7 +41,10 @@ type Mode = 'off' | 'in-turns' | 'alone'
 export class Isolation {
   readonly #codecs: Codecs
   readonly #onEnd: () => void
+  readonly #wait: ResendWait
   #mode: Mode = 'off'
+  /** True when the latest close that suggested a bad message was a 1011. */
+  #hasCrashed = false
   #endTimer: Timer | undefined
   #unanswered: Unanswered
   /** The resent message that awaits its response, unless the mode is `off`. */
@@ -48,6 +54,7 @@ export class Isolation {
   constructor (codecs: Codecs, onEnd: () => void) {
     this.#codecs = codecs
     this.#onEnd = onEnd
+    this.#wait = new ResendWait(onEnd)
     this.#unanswered = new Unanswered(codecs)
   }
 
@@ -57,17 +64,20 @@ export class Isolation {
   }
 
   /**
-   * Returns false when the message that is next in order has to wait. `isRequestQueued` is true
-   * when a request or a join would have to wait with it.
+   * Returns false when the message that is next in order has to wait. `queuedRequests` are the
+   * requests and joins that would have to wait with it.
    */
-  allows (message: OutgoingMessage, isRequestQueued: boolean): boolean {
+  allows (message: OutgoingMessage, queuedRequests: ReadonlySet<OutgoingMessage>): boolean {
     if (this.#mode === 'off' || this.isIdle) return true
     if (message.isResend) return false
     if (!this.#resend) return true
     if (this.#mode === 'alone') return false
     // If the resend closes the connection again, a one-way message is lost without notice. So it
     // waits, unless that delays a response.
-    return message.expectsResponse === true || isRequestQueued
+    if (!message.expectsResponse && queuedRequests.size === 0) return false
+    if (!this.#hasCrashed) return true
+    const requests = message.expectsResponse ? [message, ...queuedRequests] : [...queuedRequests]
+    return !this.#wait.holds(requests)
   }
 
   sent (message: OutgoingMessage): void {
@@ -79,7 +89,7 @@ export class Isolation {
   settled (message: OutgoingMessage, isAnswered: boolean): void {
     this.#unanswered.settle(message, isAnswered)
     if (message !== this.#resend) return
-    this.#resend = undefined
+    this.#forgetResend(false)
     // An abandoned resend can still close the connection, so the next one is not alone.
     if (!isAnswered) this.#mode = 'in-turns'
   }
@@ -88,7 +98,7 @@ export class Isolation {
     if (this.#mode === 'off') return
     this.#endTimer = startTimer(() => {
       this.#mode = 'off'
-      this.#resend = undefined
+      this.#forgetResend(false)
       this.#onEnd()
     }, STABLE_CONNECTION_MS)
   }
@@ -96,22 +106,30 @@ export class Isolation {
   /** Returns the request or join that the server has rejected by closing, if that is known. */
   disconnected (end: ConnectionEnd): OutgoingMessage | undefined {
     const largest = isMessageTooBig(end) ? this.#unanswered.findLargest() : undefined
+    const oversized = largest && largest.bytes >= MIN_SIZE_LIMIT_BYTES ? largest : undefined
     let culprit: OutgoingMessage | undefined
-    if (largest && largest.bytes >= MIN_SIZE_LIMIT_BYTES) {
-      culprit = largest.message
+    if (oversized && end.reason === '') {
+      culprit = oversized.message
       this.#mode = 'in-turns'
     } else if (rejectsMessage(end)) {
       // Only what bypasses the queue accompanies a lone resend, such as the answer with a token.
       const loneResend = this.#mode === 'alone' ? this.#resend : undefined
-      culprit = loneResend ?? this.#unanswered.sole
+      const isOneWaySuspect = oversized !== undefined && oversized.message === undefined
+      culprit = isOneWaySuspect ? undefined : loneResend ?? this.#unanswered.sole
       this.#mode = 'alone'
     } else if (suggestsBadMessage(end)) {
       this.#mode = 'in-turns'
     }
+    if (suggestsBadMessage(end)) this.#hasCrashed = isCrash(end)
 
     clearTimeout(this.#endTimer)
     this.#unanswered = new Unanswered(this.#codecs)
-    this.#resend = undefined
+    this.#forgetResend(true)
     return culprit
+  }
+
+  #forgetResend (isLost: boolean): void {
+    this.#resend = undefined
+    this.#wait.resendEnded(isLost)
   }
 }

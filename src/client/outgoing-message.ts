@@ -11,6 +11,8 @@ export interface OutgoingMessage extends QueueItem {
   readonly expectsResponse?: boolean
   /** True when an earlier connection closed without responding to this message. */
   readonly isResend?: boolean
+  /** Set for a request without `retry`: it waits for a resend until this `performance.now`. */
+  readonly sendBy?: number | undefined
   /** Called before each write to a socket. When it returns false, the message is not written. */
   beforeSend? (): boolean
   /** Called when the send queue gives up on the message. */

@@ -158,7 +158,7 @@ export class SendQueue {
   }
 
   #isAllowed (message: OutgoingMessage): boolean {
-    return this.#isolation.allows(message, this.#queuedRequests.size > 0)
+    return this.#isolation.allows(message, this.#queuedRequests)
   }
 
   #enqueue (message: OutgoingMessage): SendResult {

@@ -1,0 +1,28 @@
+import type { AnyCodec } from '../../wire/codec.ts'
+import { TEXT_PING } from '../../wire/text-ping.ts'
+import type { Decode } from './decode.ts'
+import { buildSplit } from './split.ts'
+
+/**
+ * Builds the function that says whether a route answers the text ping.
+ *
+ * A custom text codec may give that character a meaning, and it then remains a message. The codec
+ * is asked when the first ping arrives, so that it never decodes anything that no client has sent.
+ */
+export function buildAnswersTextPing (
+  codec: AnyCodec, isJson: boolean, decode: Decode
+): () => boolean {
+  if (isJson || codec.opcode === 'binary') return () => true
+  let isInvalid: boolean | undefined
+  return () => (isInvalid ??= isInvalidMessage(codec, decode))
+}
+
+function isInvalidMessage (codec: AnyCodec, decode: Decode): boolean {
+  const parts = codec.decodeAll === undefined ? undefined : buildSplit(codec)(TEXT_PING)
+  try {
+    return (parts ?? [TEXT_PING]).some((input) => decode(input).type === 'invalid')
+  } catch {
+    // A bug of the app. The ping becomes a message, whose decoding reports it.
+    return false
+  }
+}
