@@ -1,6 +1,6 @@
 /** An `EventTarget`, or the global object of an environment in which it is none. */
 export interface Listenable<Event> {
-  addEventListener? (type: string, listener: (event: Event) => void, options?: object): void
+  addEventListener? (type: string, listener: (event: Event) => void): void
   removeEventListener? (type: string, listener: (event: Event) => void): void
 }
 

@@ -133,6 +133,16 @@ void t.test('an extra connection that lasts resets the backoff', async (t) => {
   t.equal(await countAttempts(sim, 250), 1)
 })
 
+void t.test('starts no timer with a negative delay when its timer is late', async (t) => {
+  const sim = await simulateOutage(t)
+  const timers = t.capture(globalThis, 'setTimeout', setTimeout)
+  track(sim.client.request({}))
+  sim.clock.skip(BACKOFF_MS + 1000)
+  await sim.settle()
+  t.strictSame(timers.args().filter(([, ms = 0]) => ms < 0), [])
+  timers.restore()
+})
+
 void t.test('close cancels an extra attempt', async (t) => {
   const sim = await simulateOutage(t)
   track(sim.client.request({}))

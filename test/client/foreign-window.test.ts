@@ -1,5 +1,8 @@
 // With global-jsdom, the event targets are those of jsdom, and `AbortController` is that of Node.
 import t from 'tap'
+import { PollingWebSocket } from '../../src/client/polling/index.ts'
+import { startRoute } from '../helpers/server.ts'
+import { connect, until } from './helpers.ts'
 import { replace, simulate } from './simulation.ts'
 
 /** Like a target of jsdom, it rejects a `signal` of another realm. */
@@ -28,4 +31,13 @@ void t.test('connects with the window and a signal of jsdom, and leaves no liste
   t.strictSame([sim.status, haveListeners()], ['open', [true, true, true]])
   sim.client.close()
   t.strictSame(haveListeners(), [false, false, false])
+})
+
+void t.test('polls with the window of jsdom', async (t) => {
+  const window = createTarget()
+  replace(t, globalThis, 'addEventListener', window.addEventListener)
+  replace(t, globalThis, 'removeEventListener', window.removeEventListener)
+  const { url } = await startRoute(t, {}, { longPolling: true })
+  const client = connect(t, url('/'), { WebSocket: PollingWebSocket })
+  t.strictSame(await until(client, 'open'), { status: 'open' })
 })

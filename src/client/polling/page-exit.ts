@@ -1,4 +1,5 @@
 import { environment } from '../environment.ts'
+import { listen } from '../listen.ts'
 
 /**
  * Reports that the page is being left, after the application's own listeners for that.
@@ -32,11 +33,11 @@ export class PageExit {
     this.stop()
     this.#listening = new AbortController()
     const { signal } = this.#listening
-    environment.addEventListener?.('pagehide', () => this.#handlePageHide(), { signal })
-    environment.addEventListener?.('visibilitychange', () => {
+    listen(environment, 'pagehide', () => this.#handlePageHide(), signal)
+    listen(environment, 'visibilitychange', () => {
       if (this.#isLeaving) this.#exit()
       else this.listenLast()
-    }, { signal })
+    }, signal)
   }
 
   #handlePageHide (): void {
