@@ -6,7 +6,9 @@ import type { Bridge } from '../broker/bridge.ts'
 import { RetryMatcher } from './retry-matcher.ts'
 import type { TopicConfig } from './topic-config.ts'
 import { QUARANTINE_DISCONNECTS, TopicQueue, type PendingAppend } from './topic-queue.ts'
-import { PENDING_OVERHEAD_BYTES, type OnLost, type OutgoingEntry, type Writer } from './writer.ts'
+import {
+  BROKER_CALL_TIMEOUT_MS, PENDING_OVERHEAD_BYTES, type OnLost, type OutgoingEntry, type Writer
+} from './writer.ts'
 
 const MIB = 1024 * 1024
 /** The memory limit while the broker is connected, which has to absorb bursts. */
@@ -66,6 +68,7 @@ export class RetryingWriter implements Writer<OutgoingEntry> {
     const retried = hasId ? undefined : this.#retryMatcher.match(message, entry)
     const pending = retried ?? this.#enqueue(entry)
     if (pending === undefined) return undefined
+    pending.neededUntil = Infinity
     if (typeof pending.outcome === 'object') return pending.outcome.id
     const id = await this.#queues.get(entry.config.name)?.waitUnlessStuck(pending)
     if (id === undefined && !hasId) this.#retryMatcher.remember(message, entry, pending)
@@ -74,7 +77,9 @@ export class RetryingWriter implements Writer<OutgoingEntry> {
 
   async append (entry: OutgoingEntry): Promise<string | undefined> {
     const pending = this.#enqueue(entry)
-    return pending && this.#queues.get(entry.config.name)?.waitForOutcome(pending)
+    if (pending === undefined) return undefined
+    pending.neededUntil = Math.max(pending.neededUntil, performance.now() + BROKER_CALL_TIMEOUT_MS)
+    return this.#queues.get(entry.config.name)?.waitForOutcome(pending)
   }
 
   flush (name: string): Promise<boolean> | undefined { return this.#queues.get(name)?.waitForAll() }
@@ -91,6 +96,7 @@ export class RetryingWriter implements Writer<OutgoingEntry> {
       dedupKey,
       payload,
       queuedAt: performance.now(),
+      neededUntil: 0,
       outcome: undefined,
       broadcasts: undefined,
       appends: undefined
@@ -120,8 +126,10 @@ export class RetryingWriter implements Writer<OutgoingEntry> {
   async #flush (queue: TopicQueue): Promise<boolean> {
     const { bridge } = this.#options
     queue.isFlushing = true
-    while (queue.length > 0 && bridge.stats().connected) {
+    while (bridge.stats().connected) {
+      this.#dropAbandoned(queue)
       const batch = queue.nextBatch()
+      if (batch.length === 0) break
       const ids = await this.#appendBatch(queue.config, batch)
       if (ids === undefined) {
         // If the connection has ended, the engine may report that only a moment later.
@@ -156,22 +164,35 @@ export class RetryingWriter implements Writer<OutgoingEntry> {
   #remove (queue: TopicQueue, maxCount: number, ids?: readonly string[]): number {
     // `stop` may have emptied the queue while a batch was in flight.
     const count = Math.min(maxCount, queue.length)
-    if (count === 0) return 0
-    this.#bytes -= queue.settle(count, ids) + count * PENDING_OVERHEAD_BYTES
+    if (count > 0) this.#release(queue, count, queue.settle(count, ids))
+    return count
+  }
+
+  /** Call it only while no batch of the queue is in flight. */
+  #dropAbandoned (queue: TopicQueue): void {
+    const abandoned = queue.findAbandoned()
+    if (abandoned.length === 0) return
+    this.#release(queue, abandoned.length, queue.drop(abandoned))
+    const reason = 'their `append` has failed, and a retry may have stored them since'
+    this.#options.onLost(abandoned.length, reason)
+  }
+
+  /** Accounts for messages that have left a queue. */
+  #release (queue: TopicQueue, count: number, payloadBytes: number): void {
+    this.#bytes -= payloadBytes + count * PENDING_OVERHEAD_BYTES
     this.#pendingCount -= count
     if (queue.length === 0) {
       this.#bytes -= QUEUE_OVERHEAD_BYTES
       this.#queues.delete(queue.config.name)
     }
     if (this.#pendingCount === 0) this.#onEmpty()
-    return count
   }
 
   #scheduleRetry (): void {
     this.#retryTimer ??= setTimeout(() => this.retry(), RETRY_MS).unref()
   }
 
-  /** Drops the messages that are older than their `keep.ms`, and sends the others again. */
+  /** Drops the messages that are too old, and sends the others again. */
   retry (): void {
     clearTimeout(this.#retryTimer)
     this.#retryTimer = undefined
@@ -182,6 +203,7 @@ export class RetryingWriter implements Writer<OutgoingEntry> {
       if (queue.isFlushing) continue
       if (outages >= queue.suspectedOutage) this.#countDisconnect(queue)
       expired += this.#remove(queue, queue.countOlderThan(queue.config.ms))
+      this.#dropAbandoned(queue)
       if (!connected || queue.length === 0) continue
       if (!queue.isQuarantined) void this.#resume(queue)
       else if (queue.retryAt <= performance.now()) quarantined.push(queue)
