@@ -10,6 +10,8 @@ const MAX_DEBT_MS = 200
 const TYPICAL_MESSAGE_BYTES = 2000
 /** About this many of the latest messages decide whether the pace has caused a rate limit close. */
 const RECENT_MESSAGES = 10
+/** Half of a burst at the default rate, so the question about the limit is never paced itself. */
+const MANY_CONTROL_MESSAGES = 12
 
 /**
  * Limits the rate at which a backlog is sent, so that it does not trip the server's `rateLimit`.
@@ -31,11 +33,34 @@ export class Pacer {
    * application is what loads the server, and a lower rate would only delay the backlog.
    */
   #pacedBalance = 0
+  /** The joins and leaves that were queued for this connection. */
+  #controlCount = 0
+  /** A rate that the application has set may be meant for a limit other than `rateLimit`. */
+  readonly #isDefaultRate: boolean
+  /** True when the server of this connection has said that its route has no `rateLimit`. */
+  isUnlimited = false
 
-  constructor (messagesPerSecond = DEFAULT_MESSAGES_PER_SECOND) {
-    this.#configuredRate = messagesPerSecond
-    this.#rate = messagesPerSecond
-    this.#lowestRate = messagesPerSecond
+  constructor (messagesPerSecond: number | undefined) {
+    this.#isDefaultRate = messagesPerSecond === undefined
+    this.#configuredRate = messagesPerSecond ?? DEFAULT_MESSAGES_PER_SECOND
+    this.#rate = this.#configuredRate
+    this.#lowestRate = this.#configuredRate
+  }
+
+  /** Whether the next join should ask if the route has a `rateLimit`. */
+  get asksLimit (): boolean {
+    return this.#isDefaultRate && !this.isUnlimited && this.#controlCount >= MANY_CONTROL_MESSAGES
+  }
+
+  /** Accounts for a join or a leave that is being queued. */
+  countControl (): void {
+    this.#controlCount++
+  }
+
+  /** Forgets the route's limit, because the next connection may reach another server. */
+  disconnected (): void {
+    this.isUnlimited = false
+    this.#controlCount = 0
   }
 
   /** Returns the cost of a message in milliseconds. */

@@ -27,6 +27,12 @@ export class SendQueue {
   readonly #control = new Set<OutgoingMessage>()
   /** The messages in either queue that expect a response. */
   readonly #queuedRequests = new Set<OutgoingMessage>()
+  /**
+   * The queued messages that need no pace if the route has no `rateLimit`. That excludes rejoins,
+   * which all clients send together after a deployment. It also excludes what was sent offline,
+   * because a burst of it could trip a limit of the application's own.
+   */
+  #mayBurst = new WeakSet<OutgoingMessage>()
   readonly #pacer: Pacer
   readonly #isolation: Isolation
   /** False until `onOpen` has returned, so that its messages overtake the backlog. */
@@ -47,6 +53,17 @@ export class SendQueue {
     return !this.#isStarted && this.#connection.openSocket !== undefined
   }
 
+  /** Whether the next join should ask if the route has a `rateLimit`. */
+  get asksLimit (): boolean {
+    return this.#pacer.asksLimit
+  }
+
+  /** Stops pacing joins and what waits behind them, because the route has no `rateLimit`. */
+  liftPace (): void {
+    this.#pacer.isUnlimited = true
+    this.#flushSoon()
+  }
+
   /** Writes a message, or queues it behind those that are waiting. */
   send (message: OutgoingMessage): SendResult {
     const { maxBufferedBytes = DEFAULT_MAX_BUFFERED_BYTES } = this.#options
@@ -60,15 +77,20 @@ export class SendQueue {
     // Each new message lets one queued message of its size leave early. Otherwise an application
     // that sends faster than the pace would never get rid of its backlog.
     if (this.#hasBacklog()) this.flush(this.#pacer.costOf(measure(message), false))
-    if (this.#hasBacklog() || !this.#isAllowed(message)) return this.#enqueue(message)
+    if (this.#hasBacklog() || !this.#isAllowed(message)) {
+      this.#mayBurst.add(message)
+      return this.#enqueue(message)
+    }
     this.write(message)
     return 'sent'
   }
 
   /** Queues a join or a leave. It is discarded when the connection closes. */
-  sendControl (message: OutgoingMessage): void {
+  sendControl (message: OutgoingMessage, isRejoin = false): void {
     measure(message)
     this.#control.add(message)
+    this.#pacer.countControl()
+    if (!isRejoin) this.#mayBurst.add(message)
     if (message.expectsResponse) this.#queuedRequests.add(message)
     // Deferred, so that a join that is left immediately, as in React's StrictMode, is never sent.
     this.#flushSoon()
@@ -108,7 +130,7 @@ export class SendQueue {
       }
       if (!this.#isAllowed(message)) return
 
-      const costMs = this.#pacer.costOf(message.size, this.#control.has(message))
+      const costMs = this.#costOf(message)
       const delayMs = this.#pacer.delayFor(costMs)
       if (delayMs > 0 && costMs > creditMs) {
         this.#flushTimer = startTimer(() => this.flush(), delayMs)
@@ -139,6 +161,8 @@ export class SendQueue {
     this.#isStarted = false
     clearTimeout(this.#flushTimer)
     for (const message of this.#control) this.#remove(message)
+    this.#mayBurst = new WeakSet()
+    this.#pacer.disconnected()
     if (isRateLimit(end)) this.#pacer.rateLimited()
 
     const culprit = this.#isolation.disconnected(end)
@@ -148,6 +172,11 @@ export class SendQueue {
   /** Fails all queued messages, because the client is closed. */
   failAll (end: ConnectionEnd): void {
     this.#drain((message) => message.fail?.('closed', explainClosed(end)))
+  }
+
+  #costOf (message: OutgoingMessage): number {
+    if (this.#pacer.isUnlimited && this.#mayBurst.has(message)) return 0
+    return this.#pacer.costOf(message.size, this.#control.has(message))
   }
 
   #transmit (message: OutgoingMessage): void {
