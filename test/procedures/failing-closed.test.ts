@@ -86,9 +86,10 @@ for (const [name, [reject, status]] of Object.entries(REJECTIONS)) {
 
 void t.test('invalid input gets 400 with its issues, and a throwing validator 500', async (t) => {
   const handler = (): unknown => t.fail('the handler has run')
+  const fail = (): never => { throw new Error('a bug') }
   const { peer, logs } = await start(t, {
     save: procedure.mutation({ input: z.object({ tags: z.array(z.string()) }), handler }),
-    slow: procedure.mutation({ input: z.string().refine(async () => true), handler })
+    slow: procedure.mutation({ input: z.string().refine(fail), handler })
   }, { zod: true })
   const { error } = await peer.ask('save', { tags: Array(60).fill(1) })
   t.strictSame([error.statusCode, error.issues.length], [400, 50])

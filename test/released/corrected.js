@@ -49,6 +49,12 @@ module.exports = {
       reason: 'sending a Buffer closed the connections of programs for 0.3.0 with 1011'
     }
   },
+  'test/procedures/failing-closed.test.ts': {
+    'invalid input gets 400 with its issues, and a throwing validator 500': {
+      releases: ['0.6.0'],
+      reason: 'an async refinement failed every valid call, and its rejection ended the process'
+    }
+  },
   'test/pubsub/cluster.test.ts': {
     'presence while a node is cut off, and after its return': {
       releases: ['0.2.0', '0.3.0'],

@@ -58,5 +58,13 @@ export type DecodedControl = DecodedLeave | DecodedAck
 
 export type DecodedValid = DecodedMessage | DecodedRequest | DecodedCall | DecodedControl
 
+export type DecodedNow = DecodedValid | DecodedInvalid
+
+/** A call whose input is being validated asynchronously. */
+interface DecodedPending {
+  readonly type: 'pending'
+  readonly decoded: Promise<DecodedNow>
+}
+
 /** What a client has sent. Decoding has no side effects: `inbound.ts` acts on this value. */
-export type Decoded = DecodedValid | DecodedInvalid
+export type Decoded = DecodedNow | DecodedPending

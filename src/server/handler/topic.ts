@@ -168,15 +168,27 @@ const MAX_LENGTH = 1024
  */
 export function checkTopicName (name: unknown): asserts name is string {
   if (typeof name !== 'string') throw new FST_WEBSOCK_INVALID_TOPIC(MAX_LENGTH, typeof name)
-  if (name === '' || name.length > MAX_LENGTH) {
-    throw new FST_WEBSOCK_INVALID_TOPIC(MAX_LENGTH, `one of ${name.length}`)
-  }
+  if (name === '' || name.length > MAX_LENGTH) throw invalidName(`one of ${name.length}`)
   // A lone surrogate does not survive UTF-8: two topics would become one at the broker. The method
   // is part of Node 20 and ES2024, but not of the `lib` configured for TypeScript.
   if (!(name as string & { isWellFormed (): boolean }).isWellFormed()) {
-    const problem = `one of ${name.length} with half of a surrogate pair`
-    throw new FST_WEBSOCK_INVALID_TOPIC(MAX_LENGTH, problem)
+    throw invalidName(`one of ${name.length} with half of a surrogate pair`)
   }
+}
+
+/** Unlike a topic of another type, an invalid string usually comes from the input of a client. */
+const invalidNames = new WeakSet<object>()
+
+function invalidName (problem: string): Error {
+  const remedy = 'if the name is built from an input, limit that in its schema, or hash it'
+  const error = new FST_WEBSOCK_INVALID_TOPIC(MAX_LENGTH, `${problem}: ${remedy}`)
+  invalidNames.add(error)
+  return error
+}
+
+/** True for the error of `checkTopicName` about a string. */
+export function isInvalidTopicName (error: unknown): error is Error & { code: string } {
+  return invalidNames.has(error as object)
 }
 
 export function isKeptTopic (topic: unknown): topic is KeptTopic {

@@ -1,4 +1,5 @@
 import type { Located } from './references.ts'
+import type { Observe } from './sendable.ts'
 
 /**
  * What a Fastify validator compiler returns. The function either returns a boolean and sets
@@ -26,4 +27,6 @@ export interface MessageCompilers {
   readonly hasCustomValidator: boolean
   /** Prepares a schema for resolving its references, including those to shared schemas. */
   readonly locate: (schema: object) => Located
+  /** Is shown the values that a JSON Schema's serializer may not write as they are. */
+  readonly observe?: Observe
 }

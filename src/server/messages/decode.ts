@@ -1,13 +1,13 @@
 import { closeCodes } from '../../wire/close-codes.ts'
 import type { AnyCodec, Codec } from '../../wire/codec.ts'
 import type { RawMessage } from '../../wire/frame.ts'
-import type { Decoded } from '../connection/decoded.ts'
+import type { Decoded, DecodedNow } from '../connection/decoded.ts'
 import type { RequestHeader } from '../connection/requests/protocol.ts'
 import { FST_WEBSOCK_INVALID_MESSAGE } from '../errors.ts'
 import type { InvalidMessage } from '../lifecycle.ts'
 import { rejectPromise } from './check.ts'
 import { redactSyntaxError } from './json-error.ts'
-import type { Parse } from './parse.ts'
+import type { Parse, ParsedNow } from './parse.ts'
 import { decodeAll, opcodeOf, Part } from './split.ts'
 
 /** Decodes and validates a frame, or one `Part` of a frame. Throws only for a bug of the app. */
@@ -66,13 +66,18 @@ function decodeFrame (data: string | Buffer, codec: Decoder, parse: Parse): Deco
 function validate (decoded: unknown, data: string | Buffer, parse: Parse): Decoded {
   rejectPromise(decoded, '`decode` of the codec')
   const parsed = parse(decoded)
+  if (parsed.type !== 'pending') return toDecoded(parsed, decoded, data)
+  return { type: 'pending', decoded: parsed.parsed.then((now) => toDecoded(now, decoded, data)) }
+}
+
+function toDecoded (parsed: ParsedNow, decoded: unknown, data: string | Buffer): DecodedNow {
   if (parsed.type !== 'mismatch') return parsed
   const { mismatch, header } = parsed
   const text = `a message that does not match: ${mismatch.message}`
   return invalid(new Invalid('mismatch', text, data, mismatch.cause, decoded), header)
 }
 
-function invalid (problem: InvalidMessage, header?: RequestHeader): Decoded {
+function invalid (problem: InvalidMessage, header?: RequestHeader): DecodedNow {
   return { type: 'invalid', problem, header }
 }
 

@@ -9,7 +9,16 @@ export interface Mismatched {
   readonly header: RequestHeader | undefined
 }
 
-export type Parsed = DecodedValid | Mismatched
+export type ParsedNow = DecodedValid | Mismatched
+
+/** A call whose input is being validated asynchronously. */
+interface Pending {
+  readonly type: 'pending'
+  /** It never rejects. */
+  readonly parsed: Promise<ParsedNow>
+}
+
+export type Parsed = ParsedNow | Pending
 
 /** Validates what a codec has decoded, and tells which kind of message it is. */
 export type Parse = (decoded: unknown) => Parsed

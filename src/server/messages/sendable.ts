@@ -6,6 +6,9 @@ import { alternativesOf, isObject, toObject, type SchemaObject } from './subsche
 /** Throws a TypeError when JSON cannot represent a part of the value. */
 type CheckSendable = (value: unknown) => void
 
+/** Called for a value that is not plain data, such as a promise, a function or `Infinity`. */
+export type Observe = (value: unknown) => void
+
 /**
  * Builds a check that rejects functions, symbols, and undefined in arrays. Without it,
  * fast-json-stringify would write `undefined`, `null` or the source text of a function, and
@@ -14,12 +17,19 @@ type CheckSendable = (value: unknown) => void
  * The check only visits what the serializer will write. A property that the schema strips may hold
  * anything, such as a callback or an entity's reference back to its parent.
  */
-export function buildCheckSendable (schema: Located): CheckSendable {
-  return new CheckBuilder().build(schema)
+export function buildCheckSendable (schema: Located, observe?: Observe): CheckSendable {
+  return new CheckBuilder(observe).build(schema)
 }
 
 class CheckBuilder {
   readonly #checks = new Map<SchemaObject, CheckSendable>()
+  readonly #observe: Observe | undefined
+  readonly #checkAll: CheckSendable = (value) => checkAll(value, this.#observe)
+  readonly #checkLeaf: CheckSendable = (value) => checkLeaf(value, this.#observe)
+
+  constructor (observe: Observe | undefined) {
+    this.#observe = observe
+  }
 
   build (located: Located): CheckSendable {
     const known = this.#checks.get(located.schema)
@@ -33,7 +43,7 @@ class CheckBuilder {
 
   #buildNew (located: Located): CheckSendable {
     const conjuncts = conjunctsOf(located)
-    if (conjuncts.some(hasUnknownReference)) return checkAll
+    if (conjuncts.some(hasUnknownReference)) return this.#checkAll
     const checks = conjuncts.flatMap((conjunct) => [
       this.#buildProperties(conjunct),
       this.#buildOtherProperties(conjunct),
@@ -44,7 +54,7 @@ class CheckBuilder {
     if (checks.length > 1) return (value) => { for (const check of checks) check(value) }
     const allowsAnything = conjuncts.every(({ schema }) =>
       schema.type === undefined && literalsOf(schema) === undefined)
-    return allowsAnything ? checkAll : checkLeaf
+    return allowsAnything ? this.#checkAll : this.#checkLeaf
   }
 
   #buildChild (child: unknown, parent: Located): CheckSendable {
@@ -54,9 +64,9 @@ class CheckBuilder {
   #buildProperties (located: Located): CheckSendable | undefined {
     const { properties } = located.schema
     if (!isObject(properties)) return undefined
-    return forObjects(compilePropertyChecks(
-      Object.entries(properties).map(([name, child]) => [name, this.#buildChild(child, located)])
-    ))
+    const checks = Object.entries(properties)
+      .map(([name, child]) => [name, this.#buildChild(child, located)] as const)
+    return forObjects(this.#observe, compilePropertyChecks(checks, this.#checkLeaf))
   }
 
   #buildOtherProperties (located: Located): CheckSendable | undefined {
@@ -67,8 +77,8 @@ class CheckBuilder {
       patterns.push({ pattern: /^/, check: this.#buildChild(additionalProperties, located) })
     }
     if (patterns.length === 0) return undefined
-    return forObjects((object) => {
-      if (Array.isArray(object)) return checkAll(object)
+    return forObjects(this.#observe, (object) => {
+      if (Array.isArray(object)) return this.#checkAll(object)
       for (const name of Object.keys(object)) {
         if (Object.hasOwn(properties as object, name)) continue
         patterns.find(({ pattern }) => pattern.test(name))?.check(object[name])
@@ -81,10 +91,11 @@ class CheckBuilder {
     if (items === undefined && ![type].flat().includes('array')) return undefined
     if (!Array.isArray(items)) {
       const check = this.#buildChild(items, located)
-      return (value) => Array.isArray(value) ? checkItems(value, check) : checkLeaf(value)
+      return (value) => Array.isArray(value) ? checkItems(value, check) : this.#checkLeaf(value)
     }
     const checks = items.map((item) => this.#buildChild(item, located))
-    return (value) => Array.isArray(value) ? checkTuple(value, checks) : checkLeaf(value)
+    return (value) =>
+      Array.isArray(value) ? checkTuple(value, checks, this.#checkAll) : this.#checkLeaf(value)
   }
 
   /** Checks the branch of a union or a condition that the serializer is expected to choose. */
@@ -95,12 +106,12 @@ class CheckBuilder {
       : [[schema.if, schema.then], [{}, schema.else]]
     const branches = pairs.map(([condition, branch]) => ({
       mayMatch: buildMayMatch(enter(toObject(condition), located)),
-      check: branch === undefined ? checkLeaf : this.#buildChild(branch, located)
+      check: branch === undefined ? this.#checkLeaf : this.#buildChild(branch, located)
     }))
     if (branches.length === 0) return undefined
-    if (branches.every(({ check }) => check === checkLeaf)) return checkLeaf
+    if (branches.every(({ check }) => check === this.#checkLeaf)) return this.#checkLeaf
     return (value) => {
-      if (typeof value !== 'object' || value === null) return checkLeaf(value)
+      if (typeof value !== 'object' || value === null) return this.#checkLeaf(value)
       branches.find(({ mayMatch }) => mayMatch(value as Fields))?.check(value)
     }
   }
@@ -131,13 +142,14 @@ function buildMayMatch (located: Located): (value: Fields) => boolean {
 }
 
 /** Applies a check to what the serializer sees of an object: the result of `toJSON`, if any. */
-function forObjects (check: (object: Fields) => void): CheckSendable {
+function forObjects (observe: Observe | undefined, check: (object: Fields) => void): CheckSendable {
   return (value) => {
-    if (typeof value !== 'object' || value === null) return checkLeaf(value)
+    if (typeof value !== 'object' || value === null) return checkLeaf(value, observe)
+    if (observe !== undefined && !isPlainData(value)) observe(value)
     const json = toJson(value)
     if (json === undefined) reject(json)
     if (typeof json === 'object' && json !== null) check(json as Fields)
-    else checkLeaf(json)
+    else checkLeaf(json, observe)
   }
 }
 
@@ -146,17 +158,17 @@ function forObjects (check: (object: Fields) => void): CheckSendable {
  * a loop over the names, the lookups would take as long as the serializer itself.
  */
 function compilePropertyChecks (
-  checks: ReadonlyArray<readonly [name: string, check: CheckSendable]>
+  checks: ReadonlyArray<readonly [name: string, check: CheckSendable]>, leafCheck: CheckSendable
 ): (object: Fields) => void {
   const lines = checks.map(([name, check], i) => {
     const value = `json[${JSON.stringify(name)}]`
-    return check === checkLeaf
-      ? `if (typeof (v = ${value}) === 'function' || typeof v === 'symbol') reject(v)`
+    return check === leafCheck
+      ? `if (typeof (v = ${value}) !== 'string' && !Number.isFinite(v)) checks[${i}](v)`
       : `checks[${i}](${value})`
   })
   // eslint-disable-next-line no-new-func -- the names come from the app's schema, and are quoted
-  const create = new Function('checks', 'reject', `return (json) => { let v\n${lines.join('\n')} }`)
-  return create(checks.map(([, check]) => check), reject) as (object: Fields) => void
+  const create = new Function('checks', `return (json) => { let v\n${lines.join('\n')} }`)
+  return create(checks.map(([, check]) => check)) as (object: Fields) => void
 }
 
 function checkItems (items: readonly unknown[], check: CheckSendable): void {
@@ -167,30 +179,42 @@ function checkItems (items: readonly unknown[], check: CheckSendable): void {
   }
 }
 
-function checkTuple (items: readonly unknown[], checks: readonly CheckSendable[]): void {
+function checkTuple (
+  items: readonly unknown[], checks: readonly CheckSendable[], checkRest: CheckSendable
+): void {
   for (const [i, item] of items.entries()) {
     if (item === undefined) reject(item)
-    const check = checks[i] ?? checkAll
+    const check = checks[i] ?? checkRest
     check(item)
   }
 }
 
 /** Checks everything that JSON.stringify would write. */
-export function checkAll (value: unknown): void {
-  if (typeof value !== 'object' || value === null) return checkLeaf(value)
+export function checkAll (value: unknown, observe?: Observe): void {
+  if (typeof value !== 'object' || value === null) return checkLeaf(value, observe)
   const json = toJson(value)
   if (json !== value) {
     if (json === undefined) reject(json)
-    return checkAll(json)
+    return checkAll(json, observe)
   }
-  if (Array.isArray(value)) checkItems(value, checkAll)
-  else if (!ArrayBuffer.isView(value)) {
-    for (const name of Object.keys(value)) checkAll((value as Fields)[name])
+  if (observe !== undefined && !isPlainData(value)) observe(value)
+  if (Array.isArray(value)) {
+    checkItems(value, observe === undefined ? checkAll : (item) => checkAll(item, observe))
+  } else if (!ArrayBuffer.isView(value)) {
+    for (const name of Object.keys(value)) checkAll((value as Fields)[name], observe)
   }
 }
 
-function checkLeaf (value: unknown): void {
+function checkLeaf (value: unknown, observe: Observe | undefined): void {
+  if (observe !== undefined && !isPlainData(value)) observe(value)
   if (typeof value === 'function' || typeof value === 'symbol') reject(value)
+}
+
+/** Looks at the value itself, and not at what it contains. */
+function isPlainData (value: unknown): boolean {
+  if (typeof value === 'number') return Number.isFinite(value)
+  if (typeof value !== 'object') return typeof value !== 'function' && typeof value !== 'symbol'
+  return value === null || Object.getPrototypeOf(value) === Object.prototype || Array.isArray(value)
 }
 
 function reject (value: unknown): never {

@@ -18,7 +18,9 @@ export function buildSerialize (schema: object, compilers: MessageCompilers): Se
     compile (part, source) {
       const serialize = compilers.serializer(part, schema)
       // The serializers of zod and similar libraries validate the message themselves.
-      const checkSendable = compilers.isJsonSchema(part) ? buildCheckSendable(source) : () => {}
+      const checkSendable = compilers.isJsonSchema(part)
+        ? buildCheckSendable(source, compilers.observe)
+        : () => {}
       const checkedSerialize: Serialize = (message) => {
         if (message === undefined) throw new TypeError('undefined is not JSON')
         checkSendable(message)

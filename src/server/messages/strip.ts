@@ -23,9 +23,10 @@ export function buildStrip (
   }
   // The JSON serializer for zod encodes, whereas a validator would decode.
   if (hasZodCodec(schema)) return buildZodEncode(schema)
+  // An app that only sends such schemas has no validator compiler for them.
   const check = compilers.hasCustomValidator || !isStandardSchema(schema)
     ? buildCheck(schema, compilers)
-    : buildStandardCheck(schema)
+    : buildStandardCheck(schema, 'the `send` schema')
   return (message) => {
     const stripped = check(message)
     if (stripped instanceof Mismatch) throw stripped.toError()
@@ -33,27 +34,34 @@ export function buildStrip (
   }
 }
 
+interface StandardIssue {
+  readonly message: string
+  readonly path?: ReadonlyArray<PropertyKey | { readonly key: PropertyKey }> | undefined
+}
+
 /** The interface that zod, valibot and others share: https://standardschema.dev */
 interface StandardSchema {
   readonly '~standard': {
     readonly validate: (value: unknown) => {
       readonly value?: unknown
-      readonly issues?: ReadonlyArray<{ readonly message: string }>
+      readonly issues?: readonly StandardIssue[]
     }
   }
 }
 
-function isStandardSchema (schema: object): schema is StandardSchema {
+export function isStandardSchema (schema: object): schema is StandardSchema {
   return '~standard' in schema
 }
 
-/** For an app that only sends such schemas, and so has no validator compiler for them. */
-function buildStandardCheck (schema: StandardSchema): Check {
+/** Validates with the schema itself. For a promise, FST_WEBSOCK_ASYNC names `source`. */
+export function buildStandardCheck (schema: StandardSchema, source: string): Check {
   return (message) => {
     const result = schema['~standard'].validate(message)
-    rejectPromise(result, 'the `send` schema')
+    rejectPromise(result, source)
     const [issue] = result.issues ?? []
-    return issue === undefined ? result.value : new Mismatch(issue.message)
+    if (issue === undefined) return result.value
+    const keys = Array.from(issue.path ?? [], (part) => typeof part === 'object' ? part.key : part)
+    return new Mismatch(`${['message', ...keys].map(String).join('/')} ${issue.message}`)
   }
 }
 

@@ -8,7 +8,7 @@ import { getOrAdd } from '../maps.ts'
  * that zod provides for libraries, so that zod need not be a dependency.
  */
 
-interface ZodDefinition {
+export interface ZodDefinition {
   readonly type: string
   readonly [key: string]: unknown
 }
@@ -18,18 +18,23 @@ interface ZodPayload {
   readonly issues: ReadonlyArray<{ readonly code: string, readonly path?: readonly PropertyKey[] }>
 }
 
-interface ZodSchema {
+export interface ZodSchema {
   readonly _zod: {
     readonly def: ZodDefinition
     readonly constr: new (def: ZodDefinition) => ZodSchema
     /** The cached target of `z.lazy`. */
     readonly innerType?: ZodSchema
+    /** The literals that a schema allows, if it allows nothing else. */
+    readonly values?: ReadonlySet<unknown> | undefined
     readonly run: (payload: ZodPayload, context: object) => ZodPayload
   }
 }
 
-interface ZodCheck {
-  readonly _zod: { readonly def: { readonly check?: string } }
+export interface ZodCheck {
+  readonly _zod: {
+    readonly def: { readonly check?: string }
+    readonly check: (payload: ZodPayload) => unknown
+  }
 }
 
 /** The copy of each schema that has been visited, which ends the recursion. */
@@ -52,15 +57,25 @@ export function hasZodTransform (schema: unknown): boolean {
   return contains(schema, (def) => def.transform !== undefined)
 }
 
-function contains (root: unknown, predicate: (def: ZodDefinition) => boolean): boolean {
+/** True if the definition of a zod schema, or of one inside it, satisfies the predicate. */
+export function contains (root: unknown, predicate: (def: ZodDefinition) => boolean): boolean {
   const schemas = new Set([root].filter(isZodSchema))
   for (const { _zod: { def, innerType } } of schemas) {
     if (predicate(def)) return true
     if (schemas.size > MAX_SEARCHED_SCHEMAS) break
-    const children = [innerType, ...Object.values(def), ...Object.values(def.shape ?? {})].flat()
+    const fields = keysOf(def).map((key) => def[key])
+    const children = [innerType, ...fields, ...Object.values(def.shape ?? {})].flat()
     for (const child of children.filter(isZodSchema)) schemas.add(child)
   }
   return false
+}
+
+/**
+ * The keys of a definition that can be read and copied. zod caches the target of `lazy` in a
+ * private key, and `defaultValue` is a getter that calls the application's function.
+ */
+function keysOf (def: ZodDefinition): string[] {
+  return Object.keys(def).filter((key) => !key.startsWith('_') && key !== 'defaultValue')
 }
 
 /**
@@ -121,7 +136,7 @@ export function toOutputSchema (schema: object): object {
   return hasTransform ? copyOutputSide(schema as ZodSchema, new Map()) : schema
 }
 
-function checksOf ({ checks = [] }: ZodDefinition): readonly ZodCheck[] {
+export function checksOf ({ checks = [] }: ZodDefinition): readonly ZodCheck[] {
   return checks as readonly ZodCheck[]
 }
 
@@ -133,24 +148,24 @@ function isOverwrite (check: ZodCheck): boolean {
 function copyOutputSide (schema: ZodSchema, copies: Copies): ZodSchema {
   const { def, constr: Schema } = schema._zod
   if (def.type === 'pipe') return copyOutputSide(def.out as ZodSchema, copies)
-  return getOrAdd(copies, schema, () => new Schema({
-    ...mapDefinition(schema, (child) => copyOutputSide(child, copies)),
-    ...(def.type === 'transform' && { transform: (same: unknown) => same }),
-    checks: checksOf(def).filter((check) => !isOverwrite(check))
-  }))
+  return getOrAdd(copies, schema, () => new Schema(Object.assign(
+    mapDefinition(schema, (child) => copyOutputSide(child, copies)),
+    def.type === 'transform' && { transform: (same: unknown) => same },
+    { checks: checksOf(def).filter((check) => !isOverwrite(check)) }
+  )))
 }
 
 /** Copies the definition of a schema, replacing the schemas that it contains. */
-function mapDefinition (
+export function mapDefinition (
   { _zod: { def, innerType } }: ZodSchema, replace: (child: ZodSchema) => ZodSchema
 ): ZodDefinition {
   const copy = (value: unknown): unknown => {
     if (Array.isArray(value)) return value.some(isZodSchema) ? value.map(copy) : value
     return isZodSchema(value) ? replace(value) : value
   }
-  // zod caches the target of `lazy` in a private key, which must not be carried over.
-  const entries = Object.entries(def).filter(([key]) => !key.startsWith('_'))
-  const fields = Object.fromEntries(entries.map(([key, child]) => [key, copy(child)]))
+  const fields = Object.fromEntries(keysOf(def).map((key) => [key, copy(def[key])]))
+  const defaultValue = Object.getOwnPropertyDescriptor(def, 'defaultValue')
+  if (defaultValue !== undefined) Object.defineProperty(fields, 'defaultValue', defaultValue)
   // Recursion passes through `lazy` or a getter in `shape`, so both are copied on demand.
   if (def.type === 'lazy') fields.getter = () => copy(innerType)
   if (def.type === 'object') fields.shape = mapLazily(def.shape as object, copy)

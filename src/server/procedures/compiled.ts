@@ -8,6 +8,13 @@ import type { ThrottledLogger } from '../throttled-logger.ts'
 /** A middleware or a handler. */
 export type Step = (input: unknown, call: unknown) => unknown
 
+/** The fields of a call that describe its input. The client has chosen all of them. */
+export interface InputFrame {
+  readonly input?: unknown
+  readonly $dates?: unknown
+  readonly $files?: unknown
+}
+
 /** Encodes the frames of one procedure. A value that violates its schema throws. */
 export interface CallEncoder extends ErrorEncoder {
   /** `{ $reply, result }`. */
@@ -29,10 +36,13 @@ export interface CompiledProcedure {
   readonly stallTimeoutMs: number
   /** For log entries that a client could cause at will. */
   readonly logger: ThrottledLogger
-  /** False for JSON Schema, in which a date is a string. */
-  readonly acceptsDates: boolean
-  /** Returns the input for the handler, or a `Mismatch`. */
-  readonly checkInput: (input: unknown) => unknown
+  /**
+   * Returns the input for the handler, or a `Mismatch`. For an async schema it returns a promise of
+   * either, which never rejects.
+   */
+  readonly checkInput: (frame: InputFrame) => unknown
+  /** Like `checkInput`, for a value from `createCaller`, which it passes through JSON first. */
+  readonly checkDirectInput: (input: unknown) => unknown
   readonly encoder: CallEncoder
   /** Encodes each broadcast once, for all joins of this procedure. */
   readonly group: MessageGroup

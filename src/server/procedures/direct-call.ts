@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import type { FastifyBaseLogger, FastifyInstance } from 'fastify'
-import { markDates, reviveDates } from '../../wire/dates.ts'
+import { reviveDates } from '../../wire/dates.ts'
 import type { OutgoingFrame } from '../../wire/frame.ts'
 import type { Position } from '../../wire/position.ts'
 import { ReplyError, type ReplyProblem } from '../../wire/reply.ts'
@@ -139,12 +139,17 @@ export class DirectCall extends CallScope implements CallSource {
   }
 
   #run (given: unknown): unknown {
-    const { acceptsDates, checkInput, path } = this.procedure
+    const { checkDirectInput, path } = this.procedure
     if (logsDebug(this.#owner.log)) this.#callLog = new CallLog(this.getLog, path, this.key)
     if (this.#givenSignal?.aborted === true) this.handleEvent()
     else this.#givenSignal?.addEventListener('abort', this)
-    const frame = acceptsDates ? markDates({ input: given }, true) : { input: given }
-    const input = checkInput(decode(JSON.stringify(frame)).input)
+    const input = checkDirectInput(given)
+    if (input instanceof Promise) return input.then((checked) => this.#start(checked))
+    return this.#start(input)
+  }
+
+  /** `input` is the result of validation. */
+  #start (input: unknown): unknown {
     if (input instanceof Mismatch) {
       if (input.hasThrown) throw input.cause
       this.#invalidInput = this.#toReplyError(problemOfInput(input))

@@ -93,7 +93,8 @@ class Walk {
   }
 }
 
-/** True for a value other than an object that the general path would accept in a property. */
+/** True for a value other than an object that the general path would not report in a property. */
 function isPlainPrimitive (value: unknown): boolean {
+  if (typeof value === 'number') return Number.isFinite(value)
   return typeof value !== 'function' && typeof value !== 'symbol' && typeof value !== 'bigint'
 }

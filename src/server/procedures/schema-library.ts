@@ -1,5 +1,5 @@
 import { ignoreRejection, isThenable, messageOf } from '../foreign-value.ts'
-import { buildCheck, Mismatch, type Check } from '../messages/check.ts'
+import { buildCallCheck, Mismatch, type Check } from '../messages/check.ts'
 import type { MessageCompilers } from '../messages/compilers.ts'
 import { isLibrarySchema } from '../messages/subschemas.ts'
 import { TypeToken } from '../messages/typed.ts'
@@ -28,7 +28,7 @@ export function isJsonSchema (schema: object | undefined): boolean {
 export function checkValidator (schema: object, compilers: MessageCompilers): void {
   if (schema instanceof TypeToken || !compilers.hasCustomValidator) return
   if (isJsonSchema(schema) && compilers.isJsonSchema(schema)) return
-  const check = buildCheck(schema, compilers)
+  const check = buildCallCheck(schema, compilers)
   const isForeign = isJsonSchema(schema)
     ? ignoresJsonSchema(check, schema)
     : ignoresStandardSchema(check, schema)
@@ -60,8 +60,10 @@ function judge (schema: StandardSchema, value: unknown): boolean | undefined {
   return undefined
 }
 
+/** False also if the validator is async, and so has not decided yet. */
 function accepts (check: Check, value: unknown): boolean {
-  return !(check(value) instanceof Mismatch)
+  const result = check(value)
+  return !(result instanceof Mismatch || result instanceof Promise)
 }
 
 function acceptsAll (check: Check): boolean {

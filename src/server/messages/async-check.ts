@@ -1,0 +1,74 @@
+import { buildCallCheck, toThrownMismatch, type Check } from './check.ts'
+import type { MessageCompilers } from './compilers.ts'
+import { buildZodRun, hasZodCallback } from './zod-callbacks.ts'
+
+/** The function with which zod or valibot parses a value. Its outcome is the library's own. */
+type Run = (input: never, context: never) => unknown
+
+/** Returns a stand-in for a schema, in which `wrap` has replaced the function that parses. */
+type Intercept = (wrap: (run: Run) => Run) => object
+
+/** One call of the route's validator. */
+interface Pass {
+  /** The promise of the schema, or in a second pass what it has resolved with. */
+  outcome?: unknown
+}
+
+/**
+ * Like `buildCallCheck`, for a schema that may be async although the route's validator is not.
+ *
+ * The validator gets a stand-in for the schema. If the schema returns a promise, the validator's
+ * verdict is void. It is called again when the promise has resolved, and the stand-in hands it that
+ * outcome. So each refinement runs once, and the app's own compiler still words the errors.
+ */
+export function buildAsyncCheck (schema: object, compilers: MessageCompilers): Check {
+  const intercept = findIntercept(schema)
+  if (intercept === undefined) return buildCallCheck(schema, compilers)
+
+  let current: Pass | undefined
+  const standIn = intercept((run) => (input, context) => {
+    if (current?.outcome !== undefined) return current.outcome
+    const outcome = run(input, context)
+    if (current !== undefined && outcome instanceof Promise) current.outcome = outcome
+    return outcome
+  })
+  const check = buildCallCheck(standIn, compilers)
+  const checkIn = (pass: Pass, value: unknown): unknown => {
+    // A refinement may call the same procedure through `createCaller`.
+    const outer = current
+    current = pass
+    try {
+      return check(value)
+    } finally {
+      current = outer
+    }
+  }
+  return (value) => {
+    const first: Pass = {}
+    const verdict = checkIn(first, value)
+    if (!(first.outcome instanceof Promise)) return verdict
+    // An async validator awaits the schema itself.
+    if (verdict instanceof Promise) return first.outcome.then(() => verdict, toThrownMismatch)
+    return first.outcome.then((outcome: unknown) => checkIn({ outcome }, value))
+      .catch(toThrownMismatch)
+  }
+}
+
+/** True for a schema such as `v.objectAsync(…)`, whose synchronous use accepts every value. */
+export function isAsyncValibot (schema: object): schema is { readonly '~run': Run } {
+  return '~run' in schema && 'async' in schema && schema.async === true
+}
+
+/** Returns undefined for a schema that cannot return a promise by itself. */
+function findIntercept (schema: object): Intercept | undefined {
+  if (isAsyncValibot(schema)) {
+    return (wrap) => ({ ...schema, '~run': wrap(schema['~run'].bind(schema)) })
+  }
+  if (!hasZodCallback(schema)) return undefined
+  return (wrap) => {
+    const { def, constr: Schema } = schema._zod
+    const standIn = new Schema(def)
+    Object.assign(standIn._zod, { run: wrap(buildZodRun(schema)), parent: schema })
+    return standIn
+  }
+}

@@ -1,0 +1,101 @@
+import { markCall } from '../../wire/files.ts'
+import { isPlainObject, messageOf } from '../foreign-value.ts'
+import { buildAsyncCheck, isAsyncValibot } from '../messages/async-check.ts'
+import { Mismatch } from '../messages/check.ts'
+import { TypeToken } from '../messages/typed.ts'
+import { forbidPromises } from '../messages/zod-callbacks.ts'
+import type { CompiledProcedure, InputFrame } from './compiled.ts'
+import { parseDate } from './date-text.ts'
+import { declaresField, outlineOf, type Outline } from './declared-fields.ts'
+import type { EncodingOptions } from './encoding.ts'
+import { findMarks, type Mark } from './marks.ts'
+import { checkValidator, isJsonSchema } from './schema-library.ts'
+import { shortenField, type Warnings } from './warnings.ts'
+
+type InputChecks = Pick<CompiledProcedure, 'checkInput' | 'checkDirectInput'>
+
+const NO_DATE = 'must be a date that exists, with a time zone, such as 2030-01-31T12:00:00Z'
+const FILE = 'is a File, a Blob or a FormData, whose content a call cannot carry: upload files ' +
+  'to an HTTP route, and pass the fields of a form as a plain object'
+
+/** Each file is looked up in the schema, and a client can mark as many values as it sends. */
+const MAX_CHECKED_FILES = 32
+
+/** Builds the functions that turn the input of a call into that of its handler. */
+export function buildInputChecks (
+  path: string, schema: object | undefined, warnings: Warnings, options: EncodingOptions
+): InputChecks {
+  // In JSON Schema, a date is a string.
+  const acceptsDates = !isJsonSchema(schema)
+  const checkInput = schema === undefined
+    ? () => undefined
+    : options.compile(`${path}.input`, schema, () => buildCheckInput(schema, warnings, options))
+  const mark = (input: unknown): object => {
+    try {
+      return markCall({ input }, true)
+    } catch (error) {
+      // Compatibility (0.6.0): with JSON Schema, a caller accepts whatever JSON.stringify does.
+      if (acceptsDates) throw error
+      warnings.warn('input', 'input', `does not arrive as it was passed: ${messageOf(error)}`)
+      return { input }
+    }
+  }
+  return {
+    checkInput,
+    checkDirectInput: (input) => checkInput(JSON.parse(JSON.stringify(mark(input))) as InputFrame)
+  }
+}
+
+function buildCheckInput (
+  schema: object, warnings: Warnings, { compilers }: EncodingOptions
+): InputChecks['checkInput'] {
+  if (!isAsyncValibot(schema)) checkValidator(forbidPromises(schema), compilers)
+  const check = buildAsyncCheck(schema, compilers)
+  const acceptsDates = !isJsonSchema(schema)
+  const outline = schema instanceof TypeToken ? undefined : outlineOf(schema, compilers)
+  return (frame) => {
+    if (frame.$files !== undefined) {
+      const mismatch = checkFiles(frame, outline, warnings)
+      if (mismatch !== undefined) return mismatch
+    }
+    if (frame.$dates !== undefined && acceptsDates) {
+      const mismatch = reviveInputDates(frame)
+      if (mismatch !== undefined) return mismatch
+    }
+    return check(frame.input)
+  }
+}
+
+/** Rejects a file that the handler expects. Any other is harmless, like the form of a logout. */
+function checkFiles (
+  frame: InputFrame, outline: Outline | undefined, warnings: Warnings
+): Mismatch | undefined {
+  // A codec may carry files, which then arrive as something other than a plain object.
+  const files = findMarks(frame, frame.$files).filter(({ value }) => isPlainObject(value))
+  const expected = outline && files.slice(0, MAX_CHECKED_FILES)
+    .find((file) => declaresField(outline, frame.input, file.path))
+  if (expected !== undefined) return mismatchAt(expected, FILE)
+  if (files[0] !== undefined) warnings.warn('input', `input${pointerOf(files[0])}`, FILE)
+  return undefined
+}
+
+/** Turns the marked strings into dates, in place. */
+function reviveInputDates (frame: InputFrame): Mismatch | undefined {
+  for (const mark of findMarks(frame, frame.$dates)) {
+    if (typeof mark.value !== 'string') continue
+    const date = parseDate(mark.value)
+    if (date === undefined) return mismatchAt(mark, NO_DATE)
+    mark.replace(date)
+  }
+  return undefined
+}
+
+function mismatchAt (mark: Mark, message: string): Mismatch {
+  const instancePath = shortenField(pointerOf(mark))
+  return new Mismatch(`message${instancePath} ${message}`, undefined, [{ instancePath, message }])
+}
+
+/** Returns the JSON Pointer (RFC 6901) of a mark, within the input. */
+function pointerOf ({ path }: Mark): string {
+  return path.map((key) => `/${key.replaceAll('~', '~0').replaceAll('/', '~1')}`).join('')
+}

@@ -1,0 +1,156 @@
+import { isBoxedPrimitive, isPromise } from 'node:util/types'
+import { FILE_TAGS } from '../../wire/files.ts'
+import { FST_WEBSOCK_UNSENDABLE } from '../errors.ts'
+import { isThenable, messageOf, toJson } from '../foreign-value.ts'
+import type { WarningKind, Warnings } from './warnings.ts'
+
+type Fields = Record<string, unknown>
+type Loss = readonly [kind: WarningKind, problem: string]
+
+/** As in `markDates`, which reports what is deeper. */
+const MAX_DEPTH = 1000
+
+const PROMISE: Loss = ['promise', 'is a promise, whose value is not sent: await it']
+const FILE: Loss = ['file', 'is a File, a Blob or a FormData, whose content is not sent: serve ' +
+  'it from an HTTP route, and send its URL']
+const GENERATOR: Loss = ['generator', 'is a generator, which never runs: use `procedure.stream`, ' +
+  'or collect its values in an array']
+
+/**
+ * Warns of the values that a procedure sends, but that arrive as something else, such as `{}`.
+ *
+ * It adds no walk of its own: the encoders show it what is not plain data. It searches for the
+ * field only when it logs a warning.
+ */
+export class Losses {
+  readonly #warnings: Warnings
+  readonly #isJson: boolean
+  /** The first value of each kind that has been observed since the last `report`. */
+  #found: Map<WarningKind, { readonly value: unknown, readonly problem: string }> | undefined
+
+  constructor (warnings: Warnings, isJson: boolean) {
+    this.#warnings = warnings
+    this.#isJson = isJson
+  }
+
+  readonly observe = (value: unknown): void => {
+    // Nobody else may be waiting for it, and an unhandled rejection ends the process.
+    if (isPromise(value)) value.catch((err: unknown) => this.#logRejection(err))
+    const loss = findLoss(value, this.#isJson)
+    if (loss === undefined) return
+    const [kind, problem] = loss
+    if (this.#warnings.isLogged(kind) || this.#found?.has(kind) === true) return
+    this.#found ??= new Map()
+    this.#found.set(kind, { value, problem })
+  }
+
+  /** Logs what has been observed while `sent` was encoded. `part` is its name, such as `output`. */
+  report (part: string, sent: unknown): void {
+    const found = this.#found
+    if (found === undefined) return
+    this.#found = undefined
+    for (const [kind, { value, problem }] of found) {
+      const field = findField(sent, part, (each) => Object.is(each, value)) ?? part
+      this.#warnings.warn(kind, field, problem)
+    }
+  }
+
+  #logRejection (err: unknown): void {
+    const text = 'a promise that a procedure has sent without `await` was rejected'
+    this.#warnings.logger.logThrottled('error', { err }, text)
+  }
+}
+
+/** Returns undefined for a value that arrives as its type says. */
+function findLoss (value: unknown, isJson: boolean): Loss | undefined {
+  if (typeof value === 'number') {
+    return isJson ? ['lost', `is ${value}, which JSON cannot hold: convert it first`] : undefined
+  }
+  if (typeof value !== 'object') return ['lost', `is a ${typeof value}: leave it out`]
+  if (isThenable(value)) return PROMISE
+  if (isJson && typeof (value as Fields).toJSON === 'function') return undefined
+  const tag = Object.prototype.toString.call(value).slice('[object '.length, -1)
+  if (tag === 'Object' || tag === 'Date') return undefined
+  if (tag.endsWith('Generator')) return GENERATOR
+  if (FILE_TAGS.includes(tag)) return FILE
+  // Another codec may carry it. A class of the application may have a tag, but then also fields.
+  const isOpaque = tag === 'Error' || Object.keys(value as object).length === 0
+  if (!isJson || !isOpaque || isBoxedPrimitive(value)) return undefined
+  return ['lost', `is an instance of ${tag}, whose content JSON cannot hold: convert it first`]
+}
+
+/** Adds the field to the error of a codec, if the frame has a value that explains it. */
+export function explainUnsendable (error: unknown, frame: object, isJson: boolean): unknown {
+  const isUnsendable = (value: unknown, parent: unknown): boolean =>
+    typeof value === 'function' || typeof value === 'symbol' ||
+    (isJson && (typeof value === 'bigint' || (value === undefined && Array.isArray(parent))))
+  const field = findField(frame, '', isUnsendable)?.slice(1)
+  if (field === undefined) return error
+  const cause = error instanceof FST_WEBSOCK_UNSENDABLE ? error.cause : error
+  const remedy = field.endsWith('/then') ? 'await the promise' : 'convert it, or leave it out'
+  return new TypeError(`${messageOf(cause)}, at ${field}: ${remedy}`)
+}
+
+/** Returns the path of the least nested value that matches, such as `output/user`. Never throws. */
+function findField (
+  root: unknown, name: string, matches: (value: unknown, parent: unknown) => boolean
+): string | undefined {
+  if (matches(root, undefined)) return name
+  const paths = new Map<object, string>(isContainer(root) ? [[root, name]] : [])
+  // The loop also visits the entries that it adds.
+  for (const [object, path] of paths) {
+    for (const [key, child] of readEntries(object)) {
+      if (matches(child, object)) return `${path}/${key}`
+      if (isContainer(child) && !paths.has(child)) paths.set(child, `${path}/${key}`)
+    }
+  }
+  return undefined
+}
+
+function readEntries (object: object): Array<[string | number, unknown]> {
+  try {
+    const json = toJson(object)
+    if (!isContainer(json)) return []
+    return Array.isArray(json) ? [...json.entries()] : Object.entries(json)
+  } catch {
+    // A getter of a field that the schema strips may throw. That must not fail the call.
+    return []
+  }
+}
+
+/**
+ * Returns a copy of a result without its functions, and the field of the first. As in JSON, null
+ * replaces one in an array. Returns undefined if it has none.
+ */
+export function omitFunctions (
+  result: unknown, isJson: boolean
+): { readonly value: unknown, readonly field: string } | undefined {
+  const path: string[] = ['output']
+  let field: string | undefined
+  const omit = (value: unknown): unknown => {
+    // A lazy query that lacks its `await` is no result, so it keeps its error.
+    if (!isContainer(value) || isThenable(value)) return value
+    if (path.length > MAX_DEPTH) throw new TypeError('result is circular or nested too deeply')
+    const source = isJson ? toJson(value) : value
+    if (!isContainer(source)) return value
+    let hasChanged = false
+    const entries = Object.entries(source).flatMap(([key, child]): Array<[string, unknown]> => {
+      path.push(key)
+      const isFunction = typeof child === 'function'
+      if (isFunction) field ??= path.join('/')
+      const kept = isFunction ? null : omit(child)
+      path.pop()
+      hasChanged ||= !Object.is(kept, child)
+      return isFunction && !Array.isArray(source) ? [] : [[key, kept]]
+    })
+    if (!hasChanged) return value
+    const fields = Object.fromEntries(entries)
+    return Array.isArray(source) ? Array.from(source, (_item, index) => fields[index]) : fields
+  }
+  const value = omit(result)
+  return field === undefined ? undefined : { value, field }
+}
+
+function isContainer (value: unknown): value is object {
+  return typeof value === 'object' && value !== null && !ArrayBuffer.isView(value)
+}

@@ -1,0 +1,76 @@
+import { FST_WEBSOCK_ASYNC } from '../errors.ts'
+import { isAsyncValibot } from '../messages/async-check.ts'
+import { buildCallCheck, Mismatch, rejectPromise, type Check } from '../messages/check.ts'
+import type { MessageCompilers } from '../messages/compilers.ts'
+import { buildStandardCheck, buildStrip, isStandardSchema } from '../messages/strip.ts'
+import { forbidPromises } from '../messages/zod-callbacks.ts'
+import { buildZodEncode, hasZodCodec } from '../messages/zod.ts'
+import { checkValidator, isJsonSchema } from './schema-library.ts'
+import type { Warnings } from './warnings.ts'
+
+/** Applies a schema to a value that is to be sent. Throws if the value violates it. */
+export type Strip = (value: unknown) => unknown
+
+/** The verdict of a validator that accepts a value, but returns none. */
+const ACCEPTED = Symbol('accepted')
+
+/** Compiles an `output`, a `message` or the schema of an error. `part` says which. */
+export function buildOutputStrip (
+  part: string, declared: object, compilers: MessageCompilers, warnings: Warnings
+): Strip {
+  if (isJsonSchema(declared)) return buildStrip(declared, compilers)
+  if (isAsyncValibot(declared)) return () => { throw new FST_WEBSOCK_ASYNC('the schema') }
+  const schema = forbidPromises(declared)
+  checkValidator(schema, compilers)
+  if (hasZodCodec(schema)) return buildZodEncode(schema)
+
+  const parse = isStandardSchema(schema) ? buildStandardCheck(schema, 'the schema') : undefined
+  const check = parse !== undefined && !compilers.hasCustomValidator
+    ? parse
+    : buildStrippingCheck(schema, compilers, parse, () => {
+      warnings.warn('unstripped', part, 'strips nothing, because the validator compiler returns ' +
+        'no stripped copy: make it return `{ value }`')
+    })
+  return (value) => {
+    const stripped = check(value)
+    if (!(stripped instanceof Mismatch)) return stripped
+    throw stripped.cause instanceof FST_WEBSOCK_ASYNC ? stripped.cause : stripped.toError()
+  }
+}
+
+/**
+ * Fastify lets a validator return a boolean, or the value as it was, because its serializer strips.
+ * A serializer would turn dates into strings, so here the schema's own `parse` strips instead.
+ */
+function buildStrippingCheck (
+  schema: object, compilers: MessageCompilers, parse: Check | undefined, onUnstripped: () => void
+): Check {
+  const validate = buildCallCheck(schema, compilers, () => ACCEPTED)
+  return (value) => {
+    const verdict = validate(value)
+    // A validator that is async for the sake of inputs need not keep a schema from being sent.
+    if (verdict instanceof Promise && parse !== undefined) return parse(value)
+    rejectPromise(verdict, 'the validator of the schema')
+    const isObject = typeof value === 'object' && value !== null
+    if (verdict !== ACCEPTED && !(isObject && verdict === value)) return verdict
+
+    const parsed = parseIfPossible(parse, value)
+    if (parsed !== undefined) return parsed.value
+    if (isObject && verdict === ACCEPTED) onUnstripped()
+    return value
+  }
+}
+
+/** Compatibility (0.6.0): a value that the validator accepts is sent, whatever its schema says. */
+function parseIfPossible (
+  parse: Check | undefined, given: unknown
+): { value: unknown } | undefined {
+  try {
+    const value = parse?.(given)
+    return parse === undefined || value instanceof Mismatch ? undefined : { value }
+  } catch (error) {
+    // The Standard Schema interface of some libraries, such as yup, is always async.
+    if (error instanceof FST_WEBSOCK_ASYNC) return undefined
+    throw error
+  }
+}

@@ -1,0 +1,195 @@
+import { runInNewContext } from 'node:vm'
+import { decode, encode } from '@msgpack/msgpack'
+import t from 'tap'
+import { Type } from 'typebox'
+import * as v from 'valibot'
+import { z } from 'zod'
+import { typed } from '../../src/index.ts'
+import { until } from '../helpers/until.ts'
+import { outcomeOf, serve, warningsOf, type Compiler, type Library } from './libraries.ts'
+import { messagesOf, procedure } from './server.ts'
+
+const codec = { opcode: 'binary', encode: (message: unknown) => encode(message), decode }
+const WITH_CODEC = { options: { codec }, clientOptions: { codec } }
+
+/** Sends a value in each way that a procedure can, and resolves with what each has delivered. */
+async function sendEverywhere (
+  t: Parameters<typeof serve>[0], library: Library | Compiler, schema: object, value: unknown
+) {
+  const app = await serve(t, library, {
+    get: procedure.query({ output: schema, handler: () => value }),
+    feed: procedure.stream({ message: schema, async * handler () { yield value } }),
+    fail: procedure.query({
+      errors: { NO: schema }, handler: (_input, call) => call.error('NO', value)
+    }),
+    room: procedure.join({ message: schema, handler: (_input, call) => call.subscribe('room') })
+  })
+  const peer = await app.connectPeer()
+  await peer.enter('room', 1)
+  app.server.app.websock.broadcast('room', value)
+  const received = [
+    await app.api.get(),
+    await app.caller.get(),
+    (await app.caller.feed().next()).value,
+    (await outcomeOf(app.api.fail())).data,
+    (await peer.next()).$message
+  ]
+  return { received, logs: app.logs }
+}
+
+const USER = { name: 'Ada', passwordHash: 'secret' }
+
+void t.test('a root schema that yields undefined sends nothing of the value', async (t) => {
+  const schema = z.object({ name: z.number() }).optional().catch(undefined)
+  const { received } = await sendEverywhere(t, 'zod', schema, USER)
+  t.strictSame(received, [undefined, undefined, null, null, null])
+})
+
+const KEEPING_COMPILERS: Record<string, [Compiler, object]> = {
+  'a boolean': [({ schema }) => (data) => v.is(schema, data), v.object({ name: v.string() })],
+  'only its error': [
+    ({ schema }) => (data) => ({ error: schema.safeParse(data).error }),
+    z.object({ name: z.string() })
+  ],
+  'the same object': [
+    ({ schema }) => (value) => v.is(schema, value) && { value }, v.object({ name: v.string() })
+  ],
+  'a promise': [
+    ({ schema }) => async (data) => ({ value: await schema.parseAsync(data) }),
+    z.object({ name: z.string() })
+  ]
+}
+
+for (const [title, [compiler, schema]] of Object.entries(KEEPING_COMPILERS)) {
+  void t.test(`strips although the validator returns ${title}`, async (t) => {
+    const { received, logs } = await sendEverywhere(t, compiler, schema, USER)
+    t.strictSame(received, Array(5).fill({ name: 'Ada' }))
+    t.strictSame(logs, [])
+  })
+}
+
+void t.test('warns of a schema that cannot strip', async (t) => {
+  const isUser = (value: any): boolean => typeof value?.name === 'string'
+  const { api, logs } = await serve(t, ({ schema }) => schema, {
+    me: procedure.query({ output: isUser, handler: () => USER })
+  })
+  t.strictSame(await api.me(), USER)
+  t.strictSame(warningsOf(logs), ['me output'])
+})
+
+void t.test('warns at startup of schemas without their Type.Object', async (t) => {
+  const shape = { name: Type.String() }
+  const handler = (): unknown => USER
+  const { logs } = await serve(t, 'typebox', {
+    root: procedure.query({ output: shape, handler }),
+    nested: procedure.query({ output: Type.Array({ user: shape } as never), handler }),
+    room: procedure.join({ message: shape, handler }),
+    failing: procedure.query({ errors: { NO: shape }, handler }),
+    wrapped: procedure.query({ output: Type.Object({ type: Type.Object(shape) }), handler }),
+    untyped: procedure.query({ output: { properties: shape }, handler }),
+    anything: procedure.query({ output: {}, handler })
+  })
+  t.strictSame(warningsOf(logs), [
+    'root output', 'nested output', 'room message', 'failing errors.NO'
+  ])
+  t.match(logs[0]?.msg, /`\{ name \}`.*Type\.Object/)
+})
+
+const ANYTHING: Record<string, [Library, object]> = {
+  'typed()': ['zod', typed()],
+  zod: ['zod', z.object({ rows: z.array(z.object({ user: z.any() })) })],
+  valibot: ['valibot', v.object({ rows: v.any() })],
+  TypeBox: ['typebox', Type.Object({ rows: Type.Array(Type.Object({ user: Type.Any() })) })]
+}
+
+for (const [title, [library, schema]] of Object.entries(ANYTHING)) {
+  void t.test(`${title}: warns once per procedure of a forgotten await`, async (t) => {
+    const value = { rows: [{ user: Promise.resolve('Ada') }] }
+    const { received, logs } = await sendEverywhere(t, library, schema, value)
+    t.strictSame(received, Array(5).fill({ rows: [{ user: {} }] }))
+    t.strictSame(warningsOf(logs), [
+      'room message/rows/0/user', 'get output/rows/0/user', 'feed message/rows/0/user',
+      'fail error NO/rows/0/user'
+    ])
+    t.match(logs[0]?.msg, /is a promise.*await it/)
+  })
+}
+
+void t.test('logs the rejection of a promise that was not awaited', async (t) => {
+  const handler = (): unknown => ({ user: Promise.reject(new Error('no database')) })
+  const { api, logs } = await serve(t, 'zod', { me: procedure.query({ handler }) }, WITH_CODEC)
+  await api.me()
+  await until(() => logs.length === 2)
+  t.match(logs, [{ field: 'output/user' }, { procedure: 'me', err: { message: 'no database' } }])
+})
+
+void t.test('warns of other values that arrive as something else', async (t) => {
+  class Row { readonly id = 1 }
+  const values = {
+    file: new File([], 'a.png'),
+    nan: NaN,
+    error: new Error('failed'),
+    generator: (function * () {})(),
+    foreignPromise: runInNewContext('Promise.resolve()'),
+    harmless: [new Row(), new URL('https://example.com'), new Date(0), {}]
+  }
+  const { api, logs } = await serve(t, 'zod', Object.fromEntries(Object.entries(values)
+    .map(([name, value]) => [name, procedure.query({ handler: () => ({ value }) })])))
+  for (const name of Object.keys(values)) await api[name]()
+  const lost = Object.keys(values).filter((name) => name !== 'harmless')
+  t.strictSame(warningsOf(logs), lost.map((name) => `${name} output/value`))
+})
+
+void t.test('does not warn of a promise that the schema strips', async (t) => {
+  const value = { name: 'Ada', pending: Promise.resolve() }
+  const { logs } = await sendEverywhere(t, 'typebox', Type.Object({ name: Type.String() }), value)
+  t.strictSame(logs, [])
+})
+
+void t.test('points to procedure.stream for a generator as another handler', async (t) => {
+  const { api, logs } = await serve(t, 'zod', {
+    words: procedure.query({ async * handler () { yield 'a' } }),
+    room: procedure.join({ * handler () { yield 'a' } }),
+    feed: procedure.stream({ async * handler () { yield 'a' } })
+  })
+  await api.words()
+  t.strictSame(warningsOf(logs), ['words handler', 'room handler'])
+  t.match(messagesOf(logs), [/`procedure.stream`/, /`procedure.stream`/])
+})
+
+/** Like the result of `pg`. */
+class QueryResult {
+  readonly rows = [{ at: new Date(0) }]
+  readonly _parsers = [String]
+  readonly _types = { getTypeParser () {}, text: {} }
+}
+
+for (const [title, spec] of Object.entries({ JSON: {}, 'a codec': WITH_CODEC })) {
+  void t.test(`with ${title}, a result without an output loses its functions`, async (t) => {
+    const result = new QueryResult()
+    const { api, caller, logs } = await serve(t, 'zod', {
+      save: procedure.mutation({ handler: () => result })
+    }, spec)
+    const sent = { rows: [{ at: new Date(0) }], _parsers: [null], _types: { text: {} } }
+    t.strictSame([await api.save(), await caller.save()], [sent, sent])
+    t.strictSame(result._parsers, [String])
+    t.strictSame(warningsOf(logs), ['save output/_parsers/0'])
+    t.match(logs[0]?.msg, /declare an `output`/)
+  })
+}
+
+void t.test('elsewhere a function is an error, which names the field', async (t) => {
+  const value = { parse () {} }
+  const { caller } = await serve(t, 'zod', {
+    declared: procedure.query({ output: typed(), handler: () => value }),
+    feed: procedure.stream({ async * handler () { yield value } }),
+    whole: procedure.query({ handler: () => String }),
+    lazy: procedure.query({ handler: () => ({ user: { then () {} } }) }),
+    big: procedure.query({ handler: () => ({ ...value, count: 1n }) })
+  })
+  await t.rejects(caller.declared(), { cause: { message: /at result\/parse/ } })
+  await t.rejects(caller.feed().next(), { cause: { message: /at \$message\/parse/ } })
+  await t.rejects(caller.whole(), { cause: { message: /a function is not JSON/ } })
+  await t.rejects(caller.lazy(), { cause: { message: /at result\/user\/then: await/ } })
+  await t.rejects(caller.big(), { cause: { message: /at result\/count/ } })
+})
