@@ -2,8 +2,24 @@ import { runInNewContext } from 'node:vm'
 import t from 'tap'
 import { Type } from 'typebox'
 import { z } from 'zod'
+import { until } from '../helpers/until.ts'
 import { outcomeOf, serve, type Library } from './libraries.ts'
 import { procedure } from './server.ts'
+
+void t.test('the first call of a plain function warns that it is no procedure', async (t) => {
+  const { connectPeer, server, logs } = await serve(t, 'zod', { greet: () => 'hello' })
+  const peer = await connectPeer()
+  const received = (count: number): Promise<unknown> =>
+    until(() => server.app.websock.stats().routes['/']?.messagesReceived === count)
+  peer.send({ type: 'other' })
+  await received(1)
+  t.strictSame(logs, [])
+  peer.call('greet', 1)
+  peer.call('greet', 2)
+  await received(3)
+  t.equal(logs.length, 1)
+  t.match(logs[0]?.msg, /`websocketHandler.procedures` has none.*procedure\.query/)
+})
 
 void t.test('a forgotten z.object or Type.Object is named as the cause', async (t) => {
   const slips: Array<[Library, object]> = [
@@ -17,6 +33,13 @@ void t.test('a forgotten z.object or Type.Object is named as the cause', async (
       code: 'FST_WEBSOCK_INVALID_SCHEMA', message: /plain object of schemas.*z\.object/
     })
   }
+})
+
+void t.test('a bare state from init is answered with ws.ok(state)', async (t) => {
+  const { logs } = await serve(t, 'zod', {}, { handler: { init: () => ({ user: 'ada' }) } })
+  await until(() => logs.length > 0)
+  t.match(logs[0], { err: { message: /got an object with user.*returns ws\.ok\(state\)$/ } })
+  t.notMatch(logs[0], { err: { message: /ws\.reply/ } })
 })
 
 void t.test('a join whose topic name is invalid fails with 400, which is final', async (t) => {

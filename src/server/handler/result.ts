@@ -124,13 +124,16 @@ export function createUnsubscribe (end: () => void): never {
  *
  * @throws FST_WEBSOCK_INVALID_RESULT for a value that `ok`, `push` or `stop` did not create.
  */
-export function checkResult (value: unknown): Result<unknown> | undefined {
+export function checkResult (value: unknown, callback: string): Result<unknown> | undefined {
   if (value === undefined || value instanceof Ok) return value
   if (value instanceof Push || value instanceof Stop) return value
   // A broadcast on a kept topic resolves with a position, or with '' on an engine without history.
   if (value === '' || isPosition(value)) return undefined
   if (typeof value === 'function' && (value as Partial<Unsubscribe>).type === 'ok') return undefined
-  throw new FST_WEBSOCK_INVALID_RESULT(describe(value))
+  const remedy = callback === 'init'
+    ? 'To set the state of the connection, `init` returns ws.ok(state)'
+    : 'The callback of a request returns ws.reply()'
+  throw new FST_WEBSOCK_INVALID_RESULT(`${describe(value)}. ${remedy}`)
 }
 
 /** The contents of a close frame. */
