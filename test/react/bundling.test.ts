@@ -5,7 +5,7 @@ import { buildSync } from 'esbuild'
 import t from 'tap'
 
 const ROOT = join(__dirname, '../..')
-const HOOKS = ['useJoin', 'useStatus', 'useStream']
+const HOOKS = ['useJoin', 'useRefetchOn', 'useStatus', 'useStream']
 
 /** Bundles an app that uses `connect` and these hooks. */
 function bundle (hooks: string[]): { code: string, files: string[] } {
@@ -45,5 +45,6 @@ void t.test('a bundler drops the other hooks, and the parts of the client they u
   }
   t.strictSame(partsFor('useStatus'), ['useStatus'])
   t.strictSame(partsFor('useJoin'), ['useJoin', 'joinRoom'])
+  t.strictSame(partsFor('useRefetchOn'), ['useRefetchOn', 'joinRoom'])
   t.strictSame(partsFor('useStream'), ['useStream', 'readStream'])
 })
