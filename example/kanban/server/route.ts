@@ -7,12 +7,15 @@ import { cards } from './features/cards.ts'
 import { comments } from './features/comments.ts'
 import { locks } from './features/locks.ts'
 import { members } from './features/members.ts'
+import { overview } from './features/overview.ts'
 import { presence } from './features/presence.ts'
 import { search } from './features/search.ts'
 import { summary } from './features/summary.ts'
 import { verifyToken } from './login.ts'
 
-export const procedures = { boards, cards, comments, locks, members, presence, search, summary }
+export const procedures = {
+  boards, cards, comments, locks, members, overview, presence, search, summary
+}
 
 export const Token = z.string().max(1024)
 

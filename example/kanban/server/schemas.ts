@@ -52,3 +52,8 @@ export const BoardChange = z.discriminatedUnion('type', [
   z.object({ type: z.literal('memberSaved'), member: Member }),
   z.object({ type: z.literal('memberRemoved'), user: UserId })
 ])
+
+/** Names the queries that a page must fetch again. */
+export const Refetch = z.object({
+  refetch: z.array(z.object({ path: z.enum(['boards.list', 'overview.openCards']) }))
+})

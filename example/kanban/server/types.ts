@@ -7,3 +7,4 @@ export type Card = z.infer<typeof schemas.Card>
 export type CardFields = z.infer<typeof schemas.CardFields>
 export type Comment = z.infer<typeof schemas.Comment>
 export type Member = z.infer<typeof schemas.Member>
+export type Refetch = z.infer<typeof schemas.Refetch>

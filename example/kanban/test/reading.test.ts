@@ -1,5 +1,5 @@
 import t from 'tap'
-import { BOARD, setUp } from './setup.ts'
+import { BOARD, CARD, setUp } from './setup.ts'
 
 void t.test('a search covers comments, and sends only what a result shows', async (t) => {
   const { cy } = await setUp(t)
@@ -26,4 +26,11 @@ void t.test('a summary arrives word by word', async (t) => {
     }
   }
   t.strictSame(words, ['Website ', 'launch ', 'has ', '2 ', 'of ', '8 ', 'cards ', 'done. '])
+})
+
+void t.test('the overview counts the open cards of the boards that a user may see', async (t) => {
+  const { ann, cy, dee } = await setUp(t)
+  await ann.cards.move({ ...CARD, column: 'done' })
+  t.equal((await cy.overview.openCards())['launch'], 5)
+  t.strictSame(Object.keys(await dee.overview.openCards()), ['mobile'])
 })

@@ -3,6 +3,7 @@ import { queryOf } from 'fastify-websock/client'
 import { useStatus } from 'fastify-websock/react'
 import { useEffect, useSyncExternalStore } from 'react'
 import { BoardPage } from './features/board.tsx'
+import { Overview } from './features/overview.tsx'
 import { useSession } from './session.ts'
 import { Avatar } from './ui/avatar.tsx'
 import { describeError } from './ui/errors.tsx'
@@ -20,8 +21,8 @@ const STATUS_TEXTS = {
 export function Workspace ({ onLogout }: { onLogout: () => void }) {
   const { client, api, user } = useSession()
   const status = useStatus(client)
-  // It is fetched again whenever it is enabled again, which is after each reconnect.
-  const boards = useQuery({ ...queryOf(api.boards.list, undefined), enabled: status === 'open' })
+  // `Overview` keeps it current.
+  const boards = useQuery(queryOf(api.boards.list, undefined))
   const boardId = useBoardId(boards.data?.[0]?.id)
 
   function renderPage () {
@@ -45,13 +46,7 @@ export function Workspace ({ onLogout }: { onLogout: () => void }) {
     <>
       <header className='top-bar'>
         <Brand />
-        <nav aria-label='Boards'>
-          {boards.data?.map(({ id, name }) => (
-            <a key={id} href={`#${id}`} aria-current={id === boardId ? 'page' : undefined}>
-              {name}
-            </a>
-          ))}
-        </nav>
+        <Overview boardId={boardId} />
         <p className='status' role='status' data-status={status}>{STATUS_TEXTS[status]}</p>
         <Avatar user={user} />
         <button className='quiet' onClick={onLogout}>Log out</button>

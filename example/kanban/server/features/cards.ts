@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { onBoard } from '../procedure.ts'
 import { Card, CardFields, Column, OnBoard, OnCard } from '../schemas.ts'
-import { broadcastCard, changesOf, commentsOf } from '../topics.ts'
+import { broadcastCard, changesOf, commentsOf, refetchCounts } from '../topics.ts'
 
 export const cards = {
   /** Safe to retry: `ref` stays the same, and the store creates one card for it. */
@@ -12,6 +12,7 @@ export const cards = {
     async handler ({ boardId, fields }, { state, server, ref }) {
       const card = await server.store.createCard(boardId, fields, { user: state.user, ref })
       broadcastCard(server, card)
+      await refetchCounts(server, boardId)
       return card
     }
   }),
@@ -44,6 +45,7 @@ export const cards = {
         throw error('COLUMN_FULL', { column, limit: outcome.limit }, { statusCode: 409 })
       }
       broadcastCard(server, outcome.card)
+      await refetchCounts(server, address.boardId)
       return outcome.card
     }
   }),
@@ -54,6 +56,7 @@ export const cards = {
     async handler ({ boardId, cardId }, { state, server }) {
       await server.store.deleteCard({ boardId, cardId }, state.user)
       server.websock.broadcast(changesOf(boardId), { type: 'cardDeleted', cardId })
+      await refetchCounts(server, boardId)
       await server.websock.endJoins(commentsOf(cardId))
     }
   })

@@ -1,7 +1,7 @@
 import { allows, ROLES } from '../../shared/roles.ts'
 import { onBoard } from '../procedure.ts'
 import { Member, OnBoard, UserId } from '../schemas.ts'
-import { accessOf, changesOf } from '../topics.ts'
+import { accessOf, changesOf, refetchBoards } from '../topics.ts'
 
 const DEMOTED = { code: 'DEMOTED', message: 'An admin has changed your role' }
 const REMOVED = { code: 'REMOVED', message: 'You were removed from this board' }
@@ -14,6 +14,7 @@ export const members = {
     async handler ({ boardId, user, role }, { server }) {
       await server.store.saveMember(boardId, { user, role })
       server.websock.broadcast(changesOf(boardId), { type: 'memberSaved', member: { user, role } })
+      refetchBoards(server, user)
 
       const lostRoles = ROLES.filter((needed) => !allows(role, needed))
       const topics = lostRoles.map((lost) => accessOf(boardId, user, lost))
@@ -28,6 +29,7 @@ export const members = {
     async handler ({ boardId, user }, { server }) {
       await server.store.removeMember(boardId, user)
       server.websock.broadcast(changesOf(boardId), { type: 'memberRemoved', user })
+      refetchBoards(server, user)
 
       const topics = ROLES.map((role) => accessOf(boardId, user, role))
       await Promise.all(topics.map((topic) => server.websock.revoke(topic, REMOVED)))

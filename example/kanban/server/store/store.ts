@@ -44,6 +44,18 @@ export class Store {
     }
   }
 
+  /** Counts the cards that are not done, for each board of the user. */
+  async countOpenCards (user: UserId): Promise<Record<string, number>> {
+    const boards = [...this.#boards.values()].filter(({ roles }) => roles.has(user))
+    return Object.fromEntries(boards.map(({ id, cards }) => {
+      return [id, [...cards.values()].filter(({ card }) => card.column !== 'done').length]
+    }))
+  }
+
+  async listMemberIds (boardId: string): Promise<UserId[]> {
+    return [...this.#findBoard(boardId).roles.keys()]
+  }
+
   async roleOf (boardId: string, user: UserId): Promise<Role | undefined> {
     return this.#boards.get(boardId)?.roles.get(user)
   }
