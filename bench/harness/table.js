@@ -6,7 +6,6 @@ const { measurePairs } = require('./pairs')
 const { measureInTurn, measureLaunches, withServers } = require('./rounds')
 
 const WARM_UP_CONNECTIONS = 1000
-const MAX_WARM_UP_SLICES = 4
 
 /**
  * Measures one table. It starts a server for each row, applies the load to each in alternating
@@ -67,12 +66,12 @@ function measureRows ({
         othersCpu: busy && Math.max(0, busy - serverCpu - result.loadCpu)
       }
     }
-    // By CPU time, so that a busy machine does not leave the code of a server unoptimized.
     const warmUp = async (row) => {
-      let usedMs = 0
-      for (let slices = 0; slices < MAX_WARM_UP_SLICES && usedMs < warmUpMs / 2; slices++) {
-        usedMs += (await runSlice(row, warmUpMs)).serverCpu * warmUpMs
-      }
+      if (mode.warmUpCpuMs === undefined) return runSlice(row, warmUpMs)
+      // By CPU time, so that a busy machine does not leave the code of a server unoptimized.
+      const server = await serverOf(row)
+      const end = (await server.usage()).cpuMicroseconds + mode.warmUpCpuMs * 1000
+      while ((await server.usage()).cpuMicroseconds < end) await runSlice(row)
     }
     const runAlone = async (row, count) => {
       await open(row, count)
