@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import fp from 'fastify-plugin'
-import { Counter, Gauge, type Registry } from 'prom-client'
+import { Counter, Gauge, type Histogram, type Registry } from 'prom-client'
 import {
   FST_WEBSOCK_INVALID_REGISTRY,
   FST_WEBSOCK_METRIC_EXISTS,
@@ -8,6 +8,7 @@ import {
 } from '../server/errors.ts'
 import { ownOptions, resolveOptions, type OptionTable } from '../server/options/check.ts'
 import type { WebsockStats } from '../server/telemetry/stats.ts'
+import { CALL_DURATION, startCallDurations } from './call-durations.ts'
 import { METRICS, POLLING_METRICS, PROCEDURE_METRICS, type Metric } from './descriptions.ts'
 
 /** The options of `websockMetrics`. */
@@ -16,6 +17,11 @@ export interface WebsockMetricsOptions {
   readonly registry: Registry
   /** The prefix of all metric names: letters, digits and `_`. Default: `websocket_`. */
   readonly prefix?: string
+  /**
+   * Adds a histogram of call durations per procedure, with these upper bounds in seconds, in
+   * ascending order. Default: no histogram.
+   */
+  readonly callDurationBuckets?: readonly number[] | undefined
 }
 
 const OPTIONS = {
@@ -24,7 +30,11 @@ const OPTIONS = {
   prefix: [{
     expected: 'letters, digits and _',
     validate: (value) => typeof value === 'string' && /^[a-zA-Z_][a-zA-Z0-9_]*$/.test(value)
-  }, 'websocket_']
+  }, 'websocket_'],
+  callDurationBuckets: [{
+    expected: 'an array of positive numbers of seconds, in ascending order',
+    validate: areBuckets
+  }]
 } as const satisfies OptionTable<WebsockMetricsOptions>
 
 /**
@@ -45,20 +55,29 @@ export const websockMetrics = fp(register, { fastify: '5.x', name: 'fastify-webs
 
 async function register (app: FastifyInstance, options: WebsockMetricsOptions): Promise<void> {
   const own = ownOptions(options, OPTIONS)
-  const { registry, prefix } = resolveOptions(own, OPTIONS, 'of websockMetrics')
+  const { registry, prefix, callDurationBuckets } =
+    resolveOptions(own, OPTIONS, 'of websockMetrics')
   if (!isRegistry(registry)) throw new FST_WEBSOCK_INVALID_REGISTRY(typeof registry)
   if (!app.hasDecorator('websock')) throw new FST_WEBSOCK_NOT_REGISTERED('of metrics')
   const stats = oncePerTurn(() => app.websock.stats())
-  const created = new Map<string, Counter | Gauge>()
-  const add = (metrics: readonly Metric[]): void => {
+  const created = new Map<string, Counter | Gauge | Histogram>()
+  const checkFree = (metrics: ReadonlyArray<Pick<Metric, 'name'>>): void => {
     const names = metrics.map(({ name }) => prefix + name)
     const taken = names.find((name) => registry.getSingleMetric(name) !== undefined)
     if (taken !== undefined) throw new FST_WEBSOCK_METRIC_EXISTS(taken)
+  }
+  const add = (metrics: readonly Metric[]): void => {
+    checkFree(metrics)
     for (const metric of metrics) {
       created.set(prefix + metric.name, create(metric, registry, prefix, stats))
     }
   }
+  if (callDurationBuckets !== undefined) checkFree([CALL_DURATION])
   add(METRICS)
+  if (callDurationBuckets !== undefined) {
+    const name = prefix + CALL_DURATION.name
+    created.set(name, startCallDurations(app, registry, name, callDurationBuckets))
+  }
   // The routes are known only now.
   app.addHook('onReady', async () => {
     const { polling, routes } = app.websock.stats()
@@ -113,6 +132,11 @@ function oncePerTurn<Value> (build: () => Value): () => Value {
     }
     return built
   }
+}
+
+function areBuckets (value: unknown): boolean {
+  return Array.isArray(value) && value.length > 0 &&
+    value.every((bound, i) => Number.isFinite(bound) && bound > (value[i - 1] ?? 0))
 }
 
 /** Duck-typed, because the registry may come from another copy of prom-client. */

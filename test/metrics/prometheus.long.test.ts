@@ -49,6 +49,8 @@ void t.test('the queries of the manual answer the six questions', { skip }, asyn
   const page = readPage('docs/deployment/observability.md')
   const queries = [...page.matchAll(/```promql\n([^]*?)```/g)]
     .flatMap(([, block = '']) => block.split('\n\n'))
+    // percentiles.long.test.ts evaluates this one.
+    .filter((query) => !query.includes('histogram_quantile'))
   t.equal(queries.length, 9)
   for (const query of queries) {
     const [, wanted = /./] = Object.entries(answers).find(([part]) => query.includes(part)) ?? []
