@@ -11,10 +11,9 @@ void t.test('links lead to existing files and headings', async (t) => {
 })
 
 void t.test('links also work in the installed package', async (t) => {
-  // Images are left out of the package to keep it small.
   const isAllowed = (path: string): boolean =>
     PACKED_PAGES.includes(path) || path.startsWith(RECIPES) || path === 'LICENSE' ||
-    path.endsWith('.png')
+    path.startsWith('docs/images/')
   const outside = PACKED_PAGES.flatMap((page) => linksOf(page)
     .filter(({ path }) => !isAllowed(path))
     .map(({ path }) => `${page}: ${path}`))

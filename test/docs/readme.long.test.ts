@@ -3,6 +3,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
+import { refused } from '../helpers/client.ts'
 import { startProgram } from '../helpers/example.ts'
 import { lockedVersionOf, runNpm } from '../helpers/npm.ts'
 import { pack } from '../helpers/pack.ts'
@@ -11,39 +12,62 @@ import { watchOutput } from './output.ts'
 import { namedBlocksOf, readPage } from './pages.ts'
 
 const README = readPage('README.md')
+const QUICK_START = readPage('docs/getting-started/quick-start.md')
 const TSX_VERSION = '4.23.16'
 /** What `npx tsx` runs, in one process that a test can kill. Node 20 needs the flag. */
 const TSX = ['--import', 'tsx', ...'WebSocket' in globalThis ? [] : ['--experimental-websocket']]
 
 // This test installs from the npm registry, so that a package missing from the command fails it.
-void t.test('the example runs in an empty folder after the install command', async (t) => {
+void t.test('the examples run in an empty folder after the install command', async (t) => {
   const dir = await mkdtemp(join(tmpdir(), 'websock-readme-'))
   t.teardown(() => rm(dir, { recursive: true, force: true }))
   const { tarball } = await pack(dir)
   const project = join(dir, 'project')
   await mkdir(project)
 
-  const [, packages = ''] = /^npm install (.+)$/m.exec(README) ?? []
+  const [command = '', packages = ''] = /^npm install (.+)$/m.exec(README) ?? []
+  t.ok(QUICK_START.includes(`${command}\n`), 'the quick start has the same command')
   const names = packages.split(' ').map((name) => name.endsWith('.tgz') ? tarball : pin(name))
   // Without --prefix, npm would use a package.json that happens to be in a parent folder.
   runNpm(project, 'install', '--prefix', project, '--no-audit', '--no-fund', ...names)
 
-  const save = async (name: string, port: number): Promise<void> => {
-    const { text = '' } = namedBlocksOf(README).find((block) => block.name === name) ?? {}
-    await writeFile(join(project, name), text.replace('3001', String(port)))
+  /** Runs a server and its client, and returns a function that waits for the client's output. */
+  async function run (serverCode: string, clientCode: string) {
+    await writeFile(join(project, 'server.mts'), serverCode.replace('3001', '0'))
+    const { port } = await startProgram(t, ['node', ...TSX, 'server.mts'], project)
+    await writeFile(join(project, 'client.mts'), clientCode.replace('3001', String(port)))
+    const client = spawn('node', [...TSX, 'client.mts'], {
+      cwd: project, env: { PATH: process.env['PATH'] }, stdio: ['ignore', 'pipe', 'inherit']
+    })
+    t.teardown(() => client.kill('SIGKILL'))
+    return { port, prints: watchOutput(client.stdout) }
   }
-  await save('server.mts', 0)
-  const server = await startProgram(t, ['node', ...TSX, 'server.mts'], project)
-  await save('client.mts', server.port)
-  const client = spawn('node', [...TSX, 'client.mts'], {
-    cwd: project, env: { PATH: process.env['PATH'] }, stdio: ['ignore', 'pipe', 'inherit']
-  })
-  t.teardown(() => client.kill('SIGKILL'))
 
-  const prints = watchOutput(client.stdout)
-  t.match(await prints('shares'), /\b3\b/)
-  t.match(await prints('ACME'), /100\./)
+  const greeting = await run(blockOf(README, 'server.mts'), blockOf(README, 'client.mts'))
+  t.equal(await greeting.prints('Ann'), 'Hello, Ann!')
+
+  const timer = await run(blockOf(QUICK_START, 'server.mts'), blockOf(QUICK_START, 'client.mts'))
+  const nextMs = async () => Number(/ms: (\d+)/.exec(await timer.prints("name: 'ann'"))?.[1])
+  let [earlier, later] = [0, await nextMs()]
+  while (later > earlier && later < 60_000) [earlier, later] = [later, await nextMs()]
+  t.ok(later <= earlier, 'the reset restarts the time')
+  t.equal((await refused(`ws://127.0.0.1:${timer.port}/timer/admin`)).status, 403)
+
+  const [, route = ''] = /```ts timer\n([^]*?)```/.exec(README) ?? []
+  const server = readPage('test/docs/fragments/timer.txt').replace('// FRAGMENT', route)
+  const counter = await run(server, `
+    const socket = new WebSocket('ws://127.0.0.1:3001/timer/ann?start=40')
+    socket.onmessage = ({ data }) => {
+      console.log(data)
+      socket.send('{"event":"reset"}')
+    }`)
+  t.match(await counter.prints('ann'), 'ann: 40 s')
+  t.match(await counter.prints(' 0 s'), 'ann: 0 s')
 })
+
+function blockOf (page: string, name: string): string {
+  return namedBlocksOf(page).find((block) => block.name === name)?.text ?? ''
+}
 
 /** Only the campaigns install the newest versions, as a reader does. */
 function pin (name: string): string {

@@ -18,7 +18,8 @@ void t.test('package.json, package-lock.json and CHANGELOG.md have the same vers
 })
 
 void t.test('the install commands name the tarball of this version', async (t) => {
-  for (const page of ['README.md', 'docs/getting-started/tutorial.md']) {
+  const pages = ['quick-start', 'tutorial'].map((name) => `docs/getting-started/${name}.md`)
+  for (const page of ['README.md', ...pages]) {
     const names = readPage(page).match(/fastify-websock-[\w.-]+\.tgz/g)
     t.strictSame(names, [`fastify-websock-${manifest.version}.tgz`], page)
   }

@@ -15,6 +15,7 @@ export async function pack (dir: string) {
     await cp(join(ROOT, name), join(stage, name))
   }
   await cp(join(ROOT, 'dist'), join(stage, 'dist'), { recursive: true, filter: hasSource })
+  await cp(join(ROOT, 'docs/images'), join(stage, 'docs/images'), { recursive: true })
   const options = ['--json', '--ignore-scripts', '--pack-destination', dir]
   const [{ filename }] = JSON.parse(runNpm(stage, 'pack', ...options))
   return { tarball: join(dir, filename) }
