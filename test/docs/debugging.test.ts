@@ -1,0 +1,25 @@
+import { execFileSync } from 'node:child_process'
+import { compileFunction } from 'node:vm'
+import { transformSync } from 'esbuild'
+import t from 'tap'
+import { createProcedure, typed } from '../../src/index.ts'
+import { connect } from '../helpers/client.ts'
+import { startServer } from '../helpers/server.ts'
+import { namedBlocksOf, readPage } from './pages.ts'
+
+const PAGE = readPage('docs/guides/debugging.md')
+
+void t.test('the frame of the wscat command is a call, which the call logger logs', async (t) => {
+  const { text } = namedBlocksOf(PAGE).find(({ name }) => name === 'call-logger.ts')!
+  compileFunction(transformSync(text, { loader: 'ts', format: 'cjs' }).code, ['require'])(require)
+  const add = createProcedure().mutation({ input: typed(), handler: (input) => input })
+  const { url, logs } = await startServer(t, (app) => {
+    app.get('/ws', { websocketHandler: { procedures: { notes: { add } } } })
+  }, { level: 'info' })
+
+  const [, argument] = /^npx wscat .* -x (.+)$/m.exec(PAGE)!
+  const frame = execFileSync('sh', ['-c', `printf %s ${argument}`], { encoding: 'utf8' })
+  const client = await connect(t, url('/ws'))
+  t.strictSame(await client.askJson(JSON.parse(frame)), { $reply: 1, result: { text: 'Hello' } })
+  t.equal(logs.filter(({ msg }) => /^notes\.add 200 \d+\.\d ms$/.test(String(msg))).length, 1)
+})
