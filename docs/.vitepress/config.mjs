@@ -1,4 +1,5 @@
 import { defineConfig } from 'vitepress'
+import { includeBlocks } from './included-blocks.mjs'
 import {
   copyRepositoryPages, linkRepositoryPages, removeRepositoryPages
 } from './repository-pages.mjs'
@@ -10,12 +11,15 @@ export default defineConfig({
   title: 'fastify-websock',
   description: 'Stateful, typed, validated WebSocket endpoints for Fastify',
   cleanUrls: true,
+  head: [['link', { rel: 'icon', type: 'image/svg+xml', href: '/icon.svg' }]],
+  // In the repository and in the package, index.md is the table of contents.
+  rewrites: { 'home.md': 'index.md', 'index.md': 'pages.md' },
   srcExclude: ['README.md'],
   // Servers that a reader starts are not part of the site.
   ignoreDeadLinks: [/^http:\/\/localhost/],
   buildEnd: removeRepositoryPages,
   markdown: {
-    config: linkRepositoryPages,
+    config: (markdown) => markdown.use(linkRepositoryPages).use(includeBlocks),
     // The highlighter has no grammar for PromQL, and that of SQL is close enough.
     languageAlias: { promql: 'sql' },
     // Generate the same anchors as GitHub, so that a link to a heading works in both places.
@@ -25,11 +29,13 @@ export default defineConfig({
     }
   },
   themeConfig: {
+    logo: '/icon.svg',
     search: { provider: 'local' },
     nav: [
-      { text: 'Tutorial', link: '/getting-started/tutorial' },
-      { text: 'Guides', link: '/guides/procedures' },
-      { text: 'API', link: '/reference/procedures' }
+      { text: 'Quick start', link: '/getting-started/quick-start' },
+      { text: 'Guides', link: '/guides/handlers' },
+      { text: 'API', link: '/reference/server-api' },
+      { text: 'All pages', link: '/pages' }
     ],
     sidebar: buildSidebar(),
     outline: [2, 3]
