@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, extname, join } from 'node:path'
 import type { FastifyInstance, FastifyPluginAsync } from 'fastify'
+import { manual } from './manual.ts'
 
 const TYPES: Readonly<Record<string, string>> = {
   '.html': 'text/html; charset=utf-8',
@@ -13,7 +14,7 @@ const PACKAGE = dirname(require.resolve('fastify-websock/package.json'))
 // The client is one file without imports, so pages can load it directly.
 const CLIENT = join(PACKAGE, 'dist/client/index.mjs')
 
-/** The pages of the manual that the start page links to. */
+/** The pages of the manual that are also served as Markdown. */
 const MANUAL = ['index.md', 'getting-started/tutorial.md', 'guides/procedures.md']
 
 /** The source files that the pages link to. */
@@ -56,6 +57,7 @@ export const pages: FastifyPluginAsync<{ folder: string }> = async (app, { folde
 
   for (const name of SOURCES) serveAsText(app, `/code/${name}`, join(folder, '..', name))
   for (const name of MANUAL) serveAsText(app, `/manual/${name}`, join(PACKAGE, 'docs', name))
+  await app.register(manual, { layout: readFileSync(join(folder, 'layout.html'), 'utf8') })
   serve('/', 'index.html')
   serve('/connection-timer', 'connection-timer.html')
   serve('/chat', 'chat.html')
