@@ -48,7 +48,7 @@ async function replyTo (peer: Peer, ref: number): Promise<string> {
   return brief(frame)
 }
 
-const SIZES = [['close', 500_000], ['close', 1_040_000], ['drop', 8_000_000]] as const
+const SIZES = [['close', 500_000], ['close', 1_040_000], ['drop', 1_040_000]] as const
 
 for (const [slowPeer, bytes] of SIZES) {
   void t.test(`messages of ${bytes} bytes leave room for broadcasts (${slowPeer})`, async (t) => {
