@@ -1,8 +1,8 @@
 import t from 'tap'
-import { join, joinRoom } from '../../src/client/index.ts'
+import { join, joinRoom, readStream } from '../../src/client/index.ts'
 import type { Teardown } from '../helpers/server.ts'
-import { sentValues, simulateApi } from './procedure-simulation.ts'
-import { track, type Options } from './simulation.ts'
+import { lastCall, sentValues, simulateApi } from './procedure-simulation.ts'
+import { track, type Fields, type Options } from './simulation.ts'
 
 /** A client whose server accepts each join, with its input as the topic. */
 async function simulateServer (t: Teardown, options: Options = {}) {
@@ -98,6 +98,36 @@ void t.test('a request of `join` never has asksLimit', async (t) => {
 
   t.equal(sim.socket.sent.length, 20)
   t.strictSame(sentValues(sim, 'asksLimit'), [])
+})
+
+void t.test('the work for a message does not grow with the other joins', async (t) => {
+  let reads = 0
+  const decode = (text: string): Fields => new Proxy(JSON.parse(text), {
+    get (message, field) {
+      reads++
+      return message[field]
+    }
+  })
+  const codec = { opcode: 'text', encode: JSON.stringify, decode }
+  const { sim, api, joinRows } = await simulateServer(t, { codec } as Options)
+  const received: unknown[] = []
+  joinRoom(api.cards.watch, 'room', { onMessage: (message) => received.push(message) })
+  await sim.settle()
+  const { ref } = lastCall(sim)
+  const countReads = (): number => {
+    reads = 0
+    sim.socket.push({ $topic: 'room', $message: 'broadcast' })
+    sim.socket.push({ $to: ref, $message: 'direct' })
+    sim.socket.push({ event: 'ordinary' })
+    return reads
+  }
+  const alone = countReads()
+  joinRows(200)
+  track(readStream(api.cards.words, 'text').next())
+  await sim.settle()
+
+  t.equal(countReads(), alone)
+  t.strictSame(received, ['broadcast', 'direct', 'broadcast', 'direct'])
 })
 
 void t.test('joins of one topic get a message oldest first, unless they have left', async (t) => {
