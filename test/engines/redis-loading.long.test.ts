@@ -1,0 +1,48 @@
+import t from 'tap'
+import { Broker, REDIS, startRedis } from '../helpers/brokers.ts'
+import { skipWithout } from '../helpers/browser.ts'
+import { startRedisRooms } from '../helpers/kept-rooms.ts'
+import { connectAdmin } from '../helpers/redis-clients.ts'
+import { until } from '../helpers/until.ts'
+
+const skip = skipWithout('redis-server')
+/** Loading takes 50 s, during which Redis responds, unless `key-load-delay` is set to 0. */
+const SLOW_LOADING = [
+  '--key-load-delay', '10000', '--loading-process-events-interval-bytes', '1024'
+]
+
+void t.test('a Redis that is loading its data is logged as an outage', { skip }, async (t) => {
+  const first = await startRedis(t)
+  const admin = await connectAdmin(t, first.port)
+  await admin.ask('CONFIG', 'SET', 'rdbcompression', 'no')
+  await admin.ask('EVAL', "for i = 1, 5000 do redis.call('SET', i, string.rep('x', 500)) end", '0')
+  await admin.ask('SAVE')
+  await first.kill()
+  const loading = new Broker({
+    ...REDIS,
+    args: (port, folder) => [
+      ...REDIS.args(port, folder), ...SLOW_LOADING,
+      '--maxmemory', '1gb', '--maxmemory-policy', 'allkeys-lru'
+    ],
+    ready: /Loading RDB/
+  }, first.port, first.folder)
+  t.teardown(() => loading.kill())
+  await loading.start()
+
+  const node = await startRedisRooms(t, loading.port)
+  const { websock } = node.app
+  void node.broadcastOnce(1)
+  await until(() => node.logs.length > 0, 'a log entry')
+  t.ok(websock.ready(), 'plain topics work meanwhile')
+  await (await connectAdmin(t, loading.port)).ask('CONFIG', 'SET', 'key-load-delay', '0')
+  await until(() => websock.stats().kept.held === 0, 'the stored message')
+  t.type(await node.broadcastOnce(2), 'string')
+  await until(() => node.logs.length > 1, 'the result of the check')
+
+  t.equal(websock.stats().kept.lost, 0)
+  t.equal(node.logs.length, 2)
+  t.match(node.logs[0], {
+    level: 40, msg: 'the history is temporarily unavailable', err: { message: /LOADING/ }
+  })
+  t.match(node.logs[1], { err: /maxmemory-policy/ }, 'the setup is checked afterwards')
+})
