@@ -42,6 +42,10 @@ async function start (t: Teardown, options: ServerOptions = {}) {
   await app.register(websock, { engine, ...options.websock })
   app.get('/save', () => createCaller({ save }, { server: app }).save())
   app.get('/quick', async () => 'done')
+  app.get('/detach', ({ socket }, reply) => {
+    reply.hijack().raw.detachSocket(socket)
+    socket.end('HTTP/1.1 200 OK\r\n\r\ndone')
+  })
   app.get('/slow-drain', {
     websocketHandler: { handleIn () {}, handleDrain: () => drainEnded.opened }
   })
@@ -119,14 +123,22 @@ void t.test('forceCloseConnections does not wait for a request', async (t) => {
 })
 
 void t.test('pipelined requests of a client that has left delay nothing', async (t) => {
-  const { app, port, events, reach } = await start(t, {
-    websock: { drain: { timeoutMs: 600_000 } }
-  })
+  const { app, port, events } = await start(t)
   const socket = connectTcp(port, '127.0.0.1')
+  const [accepted] = await once(app.server, 'connection')
+  const disconnected = new Promise((resolve) => accepted.on('close', resolve))
   socket.write('GET /save HTTP/1.1\r\nHost: a\r\n\r\n'.repeat(3))
   await until(() => events.length === 3)
   socket.resetAndDestroy()
+  await disconnected
+  await app.close()
+  t.strictSame(events.slice(3), ['engine stopped', 'preClose', 'onClose'])
+})
+
+void t.test('a response that was detached from its socket delays nothing', async (t) => {
+  const { app, events, get, reach } = await start(t, { websock: { drain: { timeoutMs: 600_000 } } })
+  t.equal(await get('/detach'), 'done')
   void app.close()
   await reach('onClose')
-  t.ok(events.includes('engine stopped'))
+  t.strictSame(events.slice(-2), ['engine stopped', 'onClose'])
 })

@@ -1,4 +1,4 @@
-import type { IncomingMessage, Server, ServerResponse } from 'node:http'
+import type { Server, ServerResponse } from 'node:http'
 import type { FastifyInstance } from 'fastify'
 import { withTimeout } from '../with-timeout.ts'
 import { findSecondaryServers } from './secondary-servers.ts'
@@ -9,37 +9,48 @@ import { findSecondaryServers } from './secondary-servers.ts'
  * is still in an earlier hook.
  */
 export class RunningRequests {
-  #count = 0
-  #onIdle = (): void => {}
+  /** One for each server that has not closed. */
+  readonly #counters = new Set<{ requests: number }>()
+  #onChange = (): void => {}
+
+  get isIdle (): boolean { return [...this.#counters].every(({ requests }) => requests === 0) }
 
   watch (instance: FastifyInstance): void {
-    const onRequest = (_request: IncomingMessage, response: ServerResponse): void => {
-      // A pipelined response gets its socket later, and never closes if the client leaves before.
-      if (response.socket === null) response.once('socket', () => this.#add(response))
-      else this.#add(response)
-    }
     instance.addHook('onListen', (done) => {
-      const servers: Server[] = [instance.server, ...findSecondaryServers(instance)]
-      for (const server of servers) server.prependListener('request', onRequest)
+      for (const server of [instance.server, ...findSecondaryServers(instance)]) this.#count(server)
       done()
     })
   }
 
-  get isIdle (): boolean { return this.#count === 0 }
-
   /** Resolves when no request is running, or after `timeoutMs`. Call it once. */
   async finished (timeoutMs: number): Promise<void> {
     if (this.isIdle) return
-    const idle = new Promise<void>((resolve) => { this.#onIdle = resolve })
+    const idle = new Promise<void>((resolve) => {
+      this.#onChange = () => { if (this.isIdle) resolve() }
+    })
     await withTimeout(Math.max(timeoutMs, 0), idle).catch(() => {})
   }
 
-  #add (response: ServerResponse): void {
-    this.#count++
-    response.on('close', this.#remove)
-  }
-
-  readonly #remove = (): void => {
-    if (--this.#count === 0) this.#onIdle()
+  #count (server: Server): void {
+    const counter = { requests: 0 }
+    const onClose = (): void => {
+      counter.requests--
+      this.#onChange()
+    }
+    const add = (response: ServerResponse): void => {
+      counter.requests++
+      response.on('close', onClose)
+    }
+    this.#counters.add(counter)
+    server.prependListener('request', (_request, response) => {
+      // A pipelined response gets its socket later, and never closes if the client leaves before.
+      if (response.socket === null) response.once('socket', () => add(response))
+      else add(response)
+    })
+    // A response that the app has detached from its socket never closes either.
+    server.once('close', () => {
+      this.#counters.delete(counter)
+      this.#onChange()
+    })
   }
 }
