@@ -155,6 +155,8 @@ async function createPath (t: Teardown, { name, ports, env }: FaultyBroker) {
     },
     /** Drops all bytes without closing a connection. */
     blackHole: each(true, (proxy) => proxy.blackHole()),
+    /** Resets all connections, and forwards no new ones. */
+    disconnect: each(true, (proxy) => proxy.cut()),
     /** Ends the partition: accepts new connections and drops the old ones. */
     heal: each(false, (proxy) => proxy.cut())
   }
