@@ -9,7 +9,8 @@ const FORBIDDEN = 403
  */
 const PROXY_HEADER = new RegExp([
   '^(x-)?forwarded(-|$)',
-  '^x-(original|rewrite|envoy)-',
+  '^x-(envoy-)?(original|rewrite)-(forwarded|host|path|proto|uri|url)',
+  '^x-envoy-external-address$',
   '^x-(host|scheme|url-scheme|http-host-override)$',
   '(^|-)(real|client|connecting)-?ip(v6)?$',
   '^cloudfront-(forwarded|viewer)-',
