@@ -42,6 +42,18 @@ for (const [behaviour, codec] of Object.entries(CODECS)) {
   })
 }
 
+void t.test('a route with a JSON codec and no receive schema answers the ping', async (t) => {
+  const server = await startUntyped(t, {
+    schema: { websocket: { send: typed() } },
+    websocketOptions: { codec: CODECS['throws for it'] },
+    websocketHandler: {
+      handleIn: ({ data }: any, _state: unknown, ws: any) => ws.push(JSON.parse(data))
+    }
+  } as never)
+  const client = connect(t, server.url('/'), { ping: true })
+  t.strictSame(await client.request({ event: 'buy', ref: 'a' }), { event: 'buy', ref: 'a' })
+})
+
 void t.test('the ping stays a message for a text codec that accepts it', async (t) => {
   const server = await startUntyped(t, {
     schema: { websocket: { receive, send: typed() } },

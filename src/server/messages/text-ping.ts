@@ -18,9 +18,12 @@ export function buildAnswersTextPing (
 }
 
 function isInvalidMessage (codec: AnyCodec, decode: Decode): boolean {
-  const parts = codec.decodeAll === undefined ? undefined : buildSplit(codec)(TEXT_PING)
+  const parts = buildSplit(codec)(TEXT_PING)
+  // This includes a route without a `receive` schema, whose handler decodes messages itself.
+  if (parts === undefined) return true
+  const inputs = codec.decodeAll === undefined ? [TEXT_PING] : parts
   try {
-    return (parts ?? [TEXT_PING]).some((input) => decode(input).type === 'invalid')
+    return inputs.some((input) => decode(input).type === 'invalid')
   } catch {
     // A bug of the app. The ping becomes a message, whose decoding reports it.
     return false
