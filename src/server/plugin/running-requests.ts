@@ -1,6 +1,5 @@
 import type { Server, ServerResponse } from 'node:http'
 import type { FastifyInstance } from 'fastify'
-import { withTimeout } from '../with-timeout.ts'
 import { findSecondaryServers } from './secondary-servers.ts'
 
 /**
@@ -25,10 +24,12 @@ export class RunningRequests {
   /** Resolves when no request is running, or after `timeoutMs`. Call it once. */
   async finished (timeoutMs: number): Promise<void> {
     if (this.isIdle) return
-    const idle = new Promise<void>((resolve) => {
+    let timer: NodeJS.Timeout | undefined
+    await new Promise<void>((resolve) => {
+      timer = setTimeout(resolve, Math.max(timeoutMs, 0))
       this.#onChange = () => { if (this.isIdle) resolve() }
     })
-    await withTimeout(Math.max(timeoutMs, 0), idle).catch(() => {})
+    clearTimeout(timer)
   }
 
   #count (server: Server): void {
