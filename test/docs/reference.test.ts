@@ -88,8 +88,8 @@ function nested (name: string, table: object): object {
   return Object.fromEntries(Object.entries(table).map(([key, row]) => [`${name}.${key}`, row]))
 }
 
-// `0 (off) to 1 day`
-const BOUNDS = /(\d+)(?: \([\w ]+\))? to (\d+(?:[ ,]\d{3})*(?: [a-zA-Z]+)?)/g
+// `0 (off) to 1 day`, `1 byte to 8 MiB`
+const BOUNDS = /(\d+)(?: \([\w ]+\)| byte| ms)? to (\d+(?:[ ,]\d{3})*(?: [a-zA-Z]+)?)/g
 const UNITS: Readonly<Record<string, number>> = {
   KiB: 1024,
   MiB: 1024 ** 2,
