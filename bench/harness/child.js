@@ -4,7 +4,7 @@ const { execFile, spawn } = require('node:child_process')
 const { promisify } = require('node:util')
 const { commandExists } = require('./command-exists')
 
-const READY_TIMEOUT_MS = 20_000
+const READY_TIMEOUT_MS = 120_000
 const ANSWER_TIMEOUT_MS = 300_000
 const PIN_ATTEMPTS = 5
 const THROTTLE_PERIOD_MS = 100

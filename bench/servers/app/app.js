@@ -2,7 +2,6 @@
 
 const { setImmediate: nextTurn } = require('node:timers/promises')
 const { z } = require('../request')
-const { Type } = require('../schemas')
 
 /* The application of the `app` workload, which every library serves. */
 
@@ -66,29 +65,6 @@ const zod = {
   Room: z.object({ room: z.string() })
 }
 
-const TypeBoxCard = Type.Object({
-  id: Type.String(),
-  title: Type.String(),
-  author: Type.String(),
-  done: Type.Boolean(),
-  votes: Type.Integer(),
-  createdAt: Type.String({ format: 'date-time' }),
-  updatedAt: Type.String({ format: 'date-time' })
-})
-
-const typeBox = {
-  Order: Type.Object({
-    item: Type.String({ maxLength: 64 }),
-    quantity: Type.Integer({ minimum: 1 })
-  }),
-  Quote: Type.Object({ item: Type.String(), total: Type.Integer() }),
-  Count: Type.Object({ count: Type.Integer() }),
-  Card: TypeBoxCard,
-  Cards: Type.Array(TypeBoxCard),
-  Token: Type.Object({ text: Type.String() }),
-  Room: Type.Object({ room: Type.String() })
-}
-
 /** What `announce` broadcasts to a room. */
 const [CARD] = CARDS
 
@@ -98,4 +74,4 @@ async function listen (server) {
   return server.address().port
 }
 
-module.exports = { CARD, authenticate, authorize, list, listen, quote, tokens, typeBox, zod }
+module.exports = { CARD, authenticate, authorize, list, listen, quote, tokens, zod }

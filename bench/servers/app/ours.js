@@ -2,14 +2,14 @@
 
 /** This library's task for `app`. `variant.schemas` is `zod` or `TypeBox`. */
 function app ({ app: fastify, requireFromCheckout, variant, websock }) {
-  const { CARD, authenticate, authorize, list, quote, tokens, typeBox, zod } = require('./app')
+  const { CARD, authenticate, authorize, list, quote, tokens, zod } = require('./app')
   if (variant.schemas === 'zod') {
     const provider = requireFromCheckout('fastify-type-provider-zod')
     fastify.setValidatorCompiler(provider.validatorCompiler)
     fastify.setSerializerCompiler(provider.serializerCompiler)
   }
   const { Card, Cards, Count, Order, Quote, Room, Token } =
-    variant.schemas === 'zod' ? zod : typeBox
+    variant.schemas === 'zod' ? zod : require('./typebox')
   const procedure = websock.createProcedure()
     .use(authenticate)
     .use((_input, { context }) => authorize(context.user))
