@@ -1,17 +1,17 @@
 import t, { type Test } from 'tap'
 import { typed } from '../../src/index.ts'
 import { turns } from '../helpers/until.ts'
-import { brief, procedure, start } from './server.ts'
+import { brief, procedure, start, type RouteSpec } from './server.ts'
 
 const CHANNELS = Array.from({ length: 300 }, (_, i) => `channel ${i}`)
 /** The updates that a join sends immediately, before it coalesces them. */
 const IMMEDIATE = 16
 
 /** Joins, and returns the `call` of the join. Timers that start later run only with `runTimers`. */
-async function startInbox (t: Test) {
+async function startInbox (t: Test, spec?: RouteSpec) {
   let call: any
   const inbox = procedure.join({ message: typed(), handler (_input, given) { call = given } })
-  const { peer, websock } = await start(t, { inbox })
+  const { peer, websock } = await start(t, { inbox }, spec)
   await peer.enter('inbox', 1)
   const withHeldTimers = async (run: () => unknown): Promise<() => void> => {
     const timers = t.capture(globalThis, 'setTimeout', () => ({ unref: () => ({}) }))
@@ -59,4 +59,16 @@ void t.test('a join that has ended gets no coalesced update', async (t) => {
   runTimers()
 
   t.strictSame((await peer.rest()).slice(IMMEDIATE), ['1 ended cleanly'])
+})
+
+void t.test('a join fails if the codec rejects its coalesced update', async (t) => {
+  const encode = (frame: any): string => {
+    if (frame.topics?.length > IMMEDIATE) throw new Error('too long')
+    return JSON.stringify(frame)
+  }
+  const codec = { opcode: 'text', encode, decode: JSON.parse } as const
+  const { peer, call } = await startInbox(t, { options: { codec } })
+  for (const channel of CHANNELS) call.subscribe(channel)
+
+  t.equal(brief((await peer.take(IMMEDIATE + 1)).at(-1)), '1 ended 500')
 })

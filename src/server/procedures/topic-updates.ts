@@ -10,6 +10,7 @@ const DELAY_MS = 100
 export interface UpdatedJoin {
   /** Encodes `{ $to, topics }`. Returns undefined if the join has ended. */
   encodeTopics (): OutgoingFrame | undefined
+  end (error: Error): void
 }
 
 /**
@@ -38,7 +39,7 @@ export class TopicUpdates {
     if (!this.#topics.has(topic)) return
     const { queue } = this.#connection.transport
     for (const join of this.#joins) {
-      const frame = join.encodeTopics()
+      const frame = encodeOrFail(join)
       const droppedBefore = queue.droppedMessages
       // Not `sendOrClose`, because closing runs application code, which a broadcast must not.
       if (frame !== undefined) queue.broadcast(new PreparedMessage(frame))
@@ -52,9 +53,20 @@ export class TopicUpdates {
     this.#timer = undefined
     for (const join of this.#joins) {
       this.#joins.delete(join)
-      const frame = join.encodeTopics()
+      const frame = encodeOrFail(join)
       if (frame !== undefined) sendOrClose(this.#connection, frame)
     }
     this.#topics.clear()
+  }
+}
+
+/** A codec can reject a frame, and neither a timer nor a broadcast may throw. */
+function encodeOrFail (join: UpdatedJoin): OutgoingFrame | undefined {
+  try {
+    return join.encodeTopics()
+  } catch (error) {
+    // Deferred, because ending a join runs application code.
+    queueMicrotask(() => join.end(error as Error))
+    return undefined
   }
 }
