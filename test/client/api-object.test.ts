@@ -48,6 +48,13 @@ void t.test('Vue treats api as any other object', async (t) => {
   t.equal(ref(markRaw(api)).value, api)
 })
 
+void t.test('Svelte keeps api in its state', async (t) => {
+  // `$state(value)` compiles to this function, which has no types.
+  const { proxy } = await import('svelte/internal/client' as string)
+  const { api } = await start(t)
+  t.equal(await proxy({ api }).api.notes.find('a'), 'real a')
+})
+
 void t.test('Vitest prints and compares api without sending a call', async (t) => {
   const { format, plugins } = await import('@vitest/pretty-format')
   const { diff } = await import('@vitest/utils/diff')
