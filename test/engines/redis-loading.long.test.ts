@@ -4,6 +4,7 @@ import { skipWithout } from '../helpers/browser.ts'
 import { startRedisRooms } from '../helpers/kept-rooms.ts'
 import { connectAdmin } from '../helpers/redis-clients.ts'
 import { until } from '../helpers/until.ts'
+import { logsMatching } from '../pubsub/kept-helpers.ts'
 
 const skip = skipWithout('redis-server')
 /** Loading takes 50 s, during which Redis responds, unless `key-load-delay` is set to 0. */
@@ -45,4 +46,19 @@ void t.test('a Redis that is loading its data is logged as an outage', { skip },
     level: 40, msg: 'the history is temporarily unavailable', err: { message: /LOADING/ }
   })
   t.match(node.logs[1], { err: /maxmemory-policy/ }, 'the setup is checked afterwards')
+})
+
+void t.test('a busy Redis is not logged as a wrong setup', { skip }, async (t) => {
+  const { port } = await startRedis(t)
+  const [admin, blocker] = [await connectAdmin(t, port), await connectAdmin(t, port)]
+  const node = await startRedisRooms(t, port)
+  await admin.ask('CONFIG', 'SET', 'busy-reply-threshold', '10')
+  const killed = t.rejects(blocker.ask('EVAL', 'while true do end', '0'))
+  await admin.until(() => admin.ask<string>('PING').catch(String), (text) => /BUSY/.test(text))
+  void node.broadcastOnce(1)
+  await until(() => logsMatching(node, /temporarily unavailable/).length > 0, 'the warning')
+  await admin.ask('SCRIPT', 'KILL')
+  await killed
+  await until(() => node.app.websock.stats().kept.held === 0, 'the stored message')
+  t.strictSame(logsMatching(node, /refuses to keep|reports a problem/), [])
 })
