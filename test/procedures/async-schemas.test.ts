@@ -98,8 +98,9 @@ void t.test('a schema with a synchronous refinement keeps its meaning', async (t
   })
   const { api } = await serve(t, 'zod', { save: procedure.query({ input: Tree, handler: echo }) })
   count = 0
-  t.strictSame(await api.save({ name: 'a', children: [{ name: 'b' }] }), {
-    id: 1, name: 'a', children: [{ id: 2, name: 'b' }]
+  t.strictSame(await api.save({ name: 'a', more: 1 }), { id: 1, name: 'a' })
+  t.strictSame(await api.save({ id: 0, name: 'a', children: [{ name: 'b' }] }), {
+    id: 0, name: 'a', children: [{ id: 2, name: 'b' }]
   })
   t.match(await outcomeOf(api.save({ name: 'a', children: [{ name: '' }] })), {
     issues: [{ path: ['children', '0', 'name'], message: 'is empty' }]

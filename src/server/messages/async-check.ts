@@ -1,6 +1,7 @@
 import { buildCallCheck, toThrownMismatch, type Check } from './check.ts'
 import type { MessageCompilers } from './compilers.ts'
-import { buildZodRun, hasZodCallback } from './zod-callbacks.ts'
+import { hasZodCallback } from './zod-callbacks.ts'
+import { buildZodRun } from './zod-run.ts'
 
 /** The function with which zod or valibot parses a value. Its outcome is the library's own. */
 type Run = (input: never, context: never) => unknown

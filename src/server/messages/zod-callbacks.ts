@@ -1,8 +1,7 @@
-import { ignoreRejection } from '../foreign-value.ts'
 import { getOrAdd } from '../maps.ts'
 import { rejectPromise } from './check.ts'
 import {
-  checksOf, contains, mapDefinition, type ZodCheck, type ZodDefinition, type ZodSchema
+  checksOf, contains, isZodSchema, mapDefinition, type ZodCheck, type ZodDefinition, type ZodSchema
 } from './zod.ts'
 
 /*
@@ -14,7 +13,7 @@ import {
  * callback are shared with the original.
  */
 
-type Callback = (...args: never[]) => unknown
+export type Callback = (...args: never[]) => unknown
 type Wrap = (callback: Callback) => Callback
 
 const CALLBACK_KEYS = ['fn', 'transform', 'reverseTransform']
@@ -25,50 +24,38 @@ export function hasZodCallback (schema: unknown): schema is ZodSchema {
     def.type === 'custom' || def.transform !== undefined || checksOf(def).some(isCustom))
 }
 
+/** Like `hasZodCallback`. A copy of `z.instanceof` would report other issues, and is not needed. */
+export function mayReturnPromise (schema: ZodSchema): boolean {
+  const { bag } = schema._zod as { bag?: { Class?: unknown } }
+  const isInstanceCheck = bag?.Class !== undefined && checksOf(schema._zod.def).length === 0
+  return !isInstanceCheck && hasZodCallback(schema)
+}
+
 /** Returns a schema that throws FST_WEBSOCK_ASYNC as soon as a callback returns a promise. */
 export function forbidPromises (schema: object): object {
-  if (!hasZodCallback(schema)) return schema
-  return copyWith(schema, new Map(), (callback) => (...args) => {
+  const copies = new Map<ZodSchema, ZodSchema>()
+  const copy = (each: ZodSchema): ZodSchema => getOrAdd(copies, each, () =>
+    mayReturnPromise(each) ? copyWithCallbacks(each, copy, forbidPromise) : each)
+  return isZodSchema(schema) ? copy(schema) : schema
+}
+
+function forbidPromise (callback: Callback): Callback {
+  return (...args) => {
     const result = callback(...args)
     if (result instanceof Promise) rejectPromise(result, 'a refinement or transform of the schema')
-    return result
-  })
-}
-
-/**
- * Builds a function that parses a payload once: synchronously, unless a callback returns a promise
- * or throws. Every promise that it creates is handled.
- */
-export function buildZodRun (schema: ZodSchema): ZodSchema['_zod']['run'] {
-  const { _zod: { run } } = copyWith(schema, new Map(), handlePromise)
-  return (payload, context) => run(payload, { ...context, async: true })
-}
-
-/** Turns a throw into a rejection, because it would abandon the promises of earlier fields. */
-function handlePromise (callback: Callback): Callback {
-  return (...args) => {
-    let result: unknown
-    try {
-      result = callback(...args)
-    } catch (error) {
-      result = Promise.reject(error)
-    }
-    if (result instanceof Promise) ignoreRejection(result)
     return result
   }
 }
 
-/** Copies the schemas that lead to a callback. Wraps the callbacks, and the `run` of each copy. */
-function copyWith (schema: ZodSchema, copies: Map<ZodSchema, ZodSchema>, wrap: Wrap): ZodSchema {
-  return getOrAdd(copies, schema, () => {
-    // `z.instanceof` changes its schema after creating it, so a copy would report other issues.
-    if (!hasZodCallback(schema) || isInstanceCheck(schema)) return schema
-    const { def, constr: Schema } = schema._zod
-    const copiedDef = mapDefinition(schema, (child) => copyWith(child, copies, wrap))
-    const copy = new Schema(Object.assign(copiedDef, wrapCallbacks(def, wrap)))
-    Object.assign(copy._zod, { run: wrap(copy._zod.run), parent: schema })
-    return copy
-  })
+/** Copies one schema, with its children replaced and its own callbacks wrapped. */
+export function copyWithCallbacks (
+  schema: ZodSchema, replace: (child: ZodSchema) => ZodSchema, wrap: Wrap
+): ZodSchema {
+  const { def, constr: Schema } = schema._zod
+  const copy = new Schema(Object.assign(mapDefinition(schema, replace), wrapCallbacks(def, wrap)))
+  // With its parent, the copy has the metadata of the original.
+  Object.assign(copy._zod, { parent: schema })
+  return copy
 }
 
 function wrapCallbacks (def: ZodDefinition, wrap: Wrap): object {
@@ -86,9 +73,4 @@ function wrapCallbacks (def: ZodDefinition, wrap: Wrap): object {
 
 function isCustom (check: ZodCheck): boolean {
   return check._zod.def.check === 'custom'
-}
-
-function isInstanceCheck ({ _zod }: ZodSchema): boolean {
-  return (_zod as { bag?: { Class?: unknown } }).bag?.Class !== undefined &&
-    checksOf(_zod.def).length === 0
 }

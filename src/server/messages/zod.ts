@@ -13,7 +13,7 @@ export interface ZodDefinition {
   readonly [key: string]: unknown
 }
 
-interface ZodPayload {
+export interface ZodPayload {
   readonly value: unknown
   readonly issues: ReadonlyArray<{ readonly code: string, readonly path?: readonly PropertyKey[] }>
 }
@@ -105,8 +105,12 @@ function copyForEncoding (schema: ZodSchema, copies: Copies): ZodSchema {
 
 /** Returns a view of a schema that parses from input to output, even while its parent encodes. */
 function alwaysForward (schema: ZodSchema): ZodSchema {
-  const run: ZodSchema['_zod']['run'] = (payload, context) =>
-    schema._zod.run(payload, { ...context, direction: 'forward' })
+  return withRun(schema, (payload, context) =>
+    schema._zod.run(payload, { ...context, direction: 'forward' }))
+}
+
+/** Returns a view of a schema that parses with another function. */
+export function withRun (schema: ZodSchema, run: ZodSchema['_zod']['run']): ZodSchema {
   const internals: unknown = Object.create(schema._zod, { run: { value: run } })
   return Object.create(schema, { _zod: { value: internals } }) as ZodSchema
 }

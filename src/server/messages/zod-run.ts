@@ -1,0 +1,106 @@
+import { ignoreRejection } from '../foreign-value.ts'
+import { getOrAdd } from '../maps.ts'
+import { copyWithCallbacks, mayReturnPromise, type Callback } from './zod-callbacks.ts'
+import { checksOf, withRun, type ZodPayload, type ZodSchema } from './zod.ts'
+
+type Run = ZodSchema['_zod']['run']
+type Fields = Readonly<Record<string, unknown>>
+
+/**
+ * The context of the parts that lead to a callback. The other parts get `sync`, because only then
+ * does zod use its generated code for objects, which is five to ten times as fast.
+ */
+interface Context {
+  readonly async: true
+  readonly sync: object
+}
+
+/**
+ * Builds a function that parses a payload once: synchronously, unless a callback returns a promise
+ * or throws. Every promise that it creates is handled.
+ */
+export function buildZodRun (schema: ZodSchema): Run {
+  const { run } = copyForAsync(schema, new Map())._zod
+  return (payload, given: { readonly async?: boolean }) => {
+    const sync = given.async === false ? given : { ...given, async: false }
+    const context: Context = Object.assign({}, given, { async: true as const, sync })
+    return run(payload, context)
+  }
+}
+
+function copyForAsync (schema: ZodSchema, copies: Map<ZodSchema, ZodSchema>): ZodSchema {
+  return getOrAdd(copies, schema, () => {
+    if (!mayReturnPromise(schema)) {
+      return withRun(schema, (payload, context) => schema._zod.run(payload, syncOf(context)))
+    }
+    const copyChild = (child: ZodSchema): ZodSchema => copyForAsync(child, copies)
+    const copy = copyWithCallbacks(schema, copyChild, handlePromise)
+    const { def } = schema._zod
+    if (def.type === 'object' && !(def.catchall && mayReturnPromise(def.catchall as ZodSchema))) {
+      let parseObject: Run | undefined
+      // Built on first use, because the fields of a recursive schema include this copy.
+      const parse: Run = (payload, context) =>
+        (parseObject ??= buildObjectParse(schema, copyChild))(payload, context)
+      // Without checks, zod has made `run` the same function as `parse`.
+      Object.assign(copy._zod, { parse }, checksOf(def).length === 0 && { run: parse })
+    }
+    Object.assign(copy._zod, { run: handlePromise(copy._zod.run) })
+    return copy
+  })
+}
+
+/** Turns a throw into a rejection, because it would abandon the promises of earlier fields. */
+function handlePromise (callback: Callback): Callback {
+  return (...args) => {
+    let result: unknown
+    try {
+      result = callback(...args)
+    } catch (error) {
+      result = Promise.reject(error)
+    }
+    if (result instanceof Promise) ignoreRejection(result)
+    return result
+  }
+}
+
+/**
+ * Parses the fields that have callbacks first, and waits for them if it must. Then zod parses the
+ * object synchronously, with stand-ins for those fields that return their outcomes.
+ */
+function buildObjectParse (schema: ZodSchema, copyChild: (child: ZodSchema) => ZodSchema): Run {
+  const { def, constr: Schema } = schema._zod
+  const shape = def.shape as Readonly<Record<string, ZodSchema>>
+  const early = Object.entries(shape).filter(([, field]) => mayReturnPromise(field))
+  const runs = early.map(([key, field]) => ({ key, run: copyChild(field)._zod.run }))
+
+  let current = NO_OUTCOMES
+  const standIns = Object.fromEntries(early.map(([key, field], index) =>
+    [key, withRun(field, () => current[index] as ZodPayload)]))
+  const object = new Schema({ ...def, shape: { ...shape, ...standIns }, checks: [] })
+  const finish = (payload: ZodPayload, context: object, outcomes: ZodPayload[]): ZodPayload => {
+    current = outcomes
+    try {
+      return object._zod.run(payload, syncOf(context))
+    } finally {
+      current = NO_OUTCOMES
+    }
+  }
+
+  return (payload, context) => {
+    const { value } = payload
+    // zod rejects anything else before it looks at a field.
+    const isObject = typeof value === 'object' && value !== null && !Array.isArray(value)
+    if (!isObject) return finish(payload, context, [])
+    const outcomes =
+      runs.map(({ key, run }) => run({ value: (value as Fields)[key], issues: [] }, context))
+    if (!outcomes.some((outcome) => outcome instanceof Promise)) {
+      return finish(payload, context, outcomes)
+    }
+    const waiting = Promise.all(outcomes.map(async (outcome) => outcome))
+    return waiting.then((settled) => finish(payload, context, settled)) as never
+  }
+}
+
+const NO_OUTCOMES: readonly ZodPayload[] = []
+
+function syncOf (context: object): object { return (context as Context).sync }
