@@ -191,13 +191,15 @@ function checkTuple (
 
 /** Checks everything that JSON.stringify would write. */
 export function checkAll (value: unknown, observe?: Observe): void {
+  // Only a declared integer can hold a bigint.
+  if (typeof value === 'bigint') observe?.(value)
   if (typeof value !== 'object' || value === null) return checkLeaf(value, observe)
+  if (observe !== undefined && !isPlainData(value)) observe(value)
   const json = toJson(value)
   if (json !== value) {
     if (json === undefined) reject(json)
     return checkAll(json, observe)
   }
-  if (observe !== undefined && !isPlainData(value)) observe(value)
   if (Array.isArray(value)) {
     checkItems(value, observe === undefined ? checkAll : (item) => checkAll(item, observe))
   } else if (!ArrayBuffer.isView(value)) {

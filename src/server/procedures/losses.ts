@@ -1,4 +1,4 @@
-import { isBoxedPrimitive, isPromise } from 'node:util/types'
+import { isBoxedPrimitive, isDate, isPromise } from 'node:util/types'
 import { FILE_TAGS } from '../../wire/files.ts'
 import { FST_WEBSOCK_UNSENDABLE } from '../errors.ts'
 import { isThenable, messageOf, toJson } from '../foreign-value.ts'
@@ -66,7 +66,14 @@ function findLoss (value: unknown, isJson: boolean): Loss | undefined {
   if (typeof value === 'number') {
     return isJson ? ['lost', `is ${value}, which JSON cannot hold: convert it first`] : undefined
   }
+  if (typeof value === 'bigint') {
+    const isLost = isJson && !('toJSON' in BigInt.prototype)
+    return isLost ? ['lost', 'is a bigint, which JSON cannot hold: convert it first'] : undefined
+  }
   if (typeof value !== 'object') return ['lost', `is a ${typeof value}: leave it out`]
+  if (isDate(value) && Number.isNaN(value.getTime())) {
+    return ['lost', 'is an invalid Date: check what it was created from']
+  }
   if (isThenable(value)) return PROMISE
   if (isJson && typeof (value as Fields).toJSON === 'function') return undefined
   const tag = Object.prototype.toString.call(value).slice('[object '.length, -1)
