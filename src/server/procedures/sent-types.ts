@@ -1,0 +1,122 @@
+import type { FastifyTypeProvider } from 'fastify'
+import type { OnWire } from '../plugin/contract.ts'
+import type { Serialized } from '../plugin/schema-types.ts'
+
+/*
+ * The types of an `output`, a `message` and the data of an error.
+ *
+ * A type provider may say that a handler returns a schema's output type, and that the wire carries
+ * its input type. That holds for a codec, which is encoded, and for a default. But a one-way
+ * transform can only be parsed, so where it changes the type, these types swap the two sides.
+ */
+
+/** What a handler passes for a schema. */
+export type Given<TP extends FastifyTypeProvider, S> =
+  IsReversed<TP, S> extends true ? Corrected<Box<S>, 'output', 'input'> : Serialized<TP, S>
+
+/** What the wire then carries. */
+export type Sent<TP extends FastifyTypeProvider, S> =
+  IsReversed<TP, S> extends true ? Corrected<Box<S>, 'input', 'output'> : OnWire<TP, S>
+
+type IsReversed<TP extends FastifyTypeProvider, S> = true extends HasOneWay<Box<S>>
+  ? IsSame<Serialized<TP, S>, TypeOf<Box<S>, 'output'>>
+  : false
+
+type IsSame<A, B> = [A, B] extends [B, A] ? true : false
+
+type Side = 'input' | 'output'
+
+/** The `Usual` side of a schema, with the `Other` side in place of each one-way transform. */
+type Corrected<B, Usual extends Side, Other extends Side> = B extends unknown
+  ? true extends HasOneWay<B> ? CorrectedByKind<B, Usual, Other> : TypeOf<B, Usual>
+  : never
+
+type CorrectedByKind<B, Usual extends Side, Other extends Side, Kind = [KindOf<B>]> =
+  IsPipe<B> extends true ? TypeOf<B, Other>
+    : Kind extends [ObjectKind] ? CorrectedObject<B, Usual, Other>
+      : Kind extends ['array'] ? Array<Corrected<PartsOf<B>, Usual, Other>>
+        : Kind extends [UnionKind] ? Corrected<PartsOf<B>, Usual, Other>
+          : Kind extends [OptionalKind]
+            ? | NonNullable<Corrected<PartsOf<B>, Usual, Other>>
+              | Extract<TypeOf<B, Other>, null | undefined>
+            : TypeOf<B, true extends HasCodec<B> ? Usual : Other>
+
+type CorrectedObject<B, Usual extends Side, Other extends Side> = Flat<
+  & { [K in keyof TypeOf<B, Usual> as Exclude<K, Swapped<B, K>>]: TypeOf<B, Usual>[K] }
+  & { [K in keyof TypeOf<B, Other> as Swapped<B, K>]: Corrected<Get<ShapeOf<B>, K>, Usual, Other> }
+>
+
+type Swapped<B, Key> = true extends HasOneWay<Get<ShapeOf<B>, Key>> ? Key : never
+type Flat<T> = { [K in keyof T]: T[K] }
+
+// ── Looking into the schemas of zod and valibot
+
+/**
+ * A condition on a type parameter stays unresolved, and no handler could satisfy it. A condition on
+ * a box of one is resolved. So `B` is always a box, and generic code like `z.array(item)` compiles.
+ */
+type Box<S> = S extends unknown ? { of: S } : never
+
+/** The box of a property, or of unknown. The condition always holds, and only serves to infer. */
+type Get<B, Key> = B extends { of: Record<Key & PropertyKey, infer Value> } | {}
+  ? { of: Value }
+  : never
+
+type Unbox<B> = B extends { of: infer Value } | {} ? Value : never
+
+type TypeOf<B, Which extends Side> = B extends { of: { '~standard': { types?: infer Types } } }
+  ? NonNullable<Types>[Which & keyof NonNullable<Types>]
+  : never
+
+/** Includes `true` if the schema has such a transform. `Depth` ends the search in a cycle. */
+type HasOneWay<B, Depth extends unknown[] = []> = Depth['length'] extends MaxDepth ? false
+  : B extends unknown
+    ? IsPipe<B> extends true ? IsOneWay<B> : HasOneWay<PartsOf<B>, [...Depth, unknown]>
+    : never
+
+type HasCodec<B, Depth extends unknown[] = []> = Depth['length'] extends MaxDepth ? false
+  : B extends unknown
+    ? IsCodec<B> extends true ? true : HasCodec<PartsOf<B>, [...Depth, unknown]>
+    : never
+
+type MaxDepth = 12
+
+/** False if its output is also a valid input, because the usual types are then true. */
+type IsOneWay<Pipe> = true extends HasCodec<Pipe>
+  ? false
+  : [TypeOf<Pipe, 'output'>] extends [DeepReadonly<TypeOf<Pipe, 'input'>>] ? false : true
+
+type DeepReadonly<T> = unknown extends T ? T
+  : T extends (...args: never[]) => unknown ? T : { readonly [K in keyof T]: DeepReadonly<T[K]> }
+
+type IsCodec<B> = B extends { of: { _zod: { def: { reverseTransform: object } } } } ? true : false
+type IsPipe<B> = [KindOf<B>] extends ['pipe'] ? true
+  : [Unbox<Get<Get<Get<B, 'pipe'>, '0'>, 'kind'>>] extends ['schema'] ? true : false
+
+type ObjectKind = 'object' | 'loose_object' | 'strict_object'
+type UnionKind = 'union' | 'variant'
+type OptionalKind = 'optional' | 'exact_optional' | 'nullable' | 'nullish' | 'default' | 'prefault'
+type WrapperKind = OptionalKind | 'readonly' | 'catch' | 'nonoptional'
+
+/** The schemas directly inside one. */
+type PartsOf<B, Kind = [KindOf<B>]> =
+  Kind extends [ObjectKind] ? MembersOf<ShapeOf<B>>
+    : Kind extends [UnionKind | 'intersect'] ? MembersOf<Field<B, 'options'>>
+      : Kind extends ['tuple'] ? MembersOf<Field<B, 'items'>>
+        : Kind extends ['array'] ? Field<B, 'element', 'item'>
+          : Kind extends ['record'] ? Field<B, 'valueType', 'value'>
+            : Kind extends [WrapperKind] ? Field<B, 'innerType', 'wrapped'>
+              : Kind extends ['pipe'] ? Field<B, 'in'> | Field<B, 'out'>
+                : Kind extends ['intersection'] ? Field<B, 'left'> | Field<B, 'right'> : never
+
+type MembersOf<B, Members = Unbox<B>> = { [K in keyof Members]: Get<B, K> }[
+  keyof Members & (Members extends readonly unknown[] ? `${number}` : string)
+]
+
+type ShapeOf<B> = Field<B, 'shape', 'entries'>
+type KindOf<B> = Unbox<Field<B, 'type'>>
+
+/** A field of the definition of a zod schema, or of a valibot schema. Unknown for other schemas. */
+type Field<B, ZodKey, ValibotKey = ZodKey> =
+  [Unbox<Get<B, 'kind'>>] extends ['schema'] ? Get<B, ValibotKey>
+    : Get<Get<Get<B, '_zod'>, 'def'>, ZodKey>
