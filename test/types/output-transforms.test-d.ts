@@ -76,6 +76,12 @@ export function listOf<Item extends z.ZodType> (item: Item, load: () => Array<z.
   return procedure.query({ output: z.array(item), handler: load })
 }
 
+export function rowOf<Shape extends z.ZodRawShape> (
+  shape: Shape, load: () => z.output<z.ZodObject<Shape>>
+) {
+  return procedure.query({ output: z.object(shape), handler: load })
+}
+
 const withValibot = createProcedure<{ TypeProvider: ValibotProvider }>()
 export const valibot = withValibot.query({
   output: v.object({

@@ -31,12 +31,12 @@ type Corrected<B, Usual extends Side, Other extends Side> = B extends unknown
   ? true extends HasOneWay<B> ? CorrectedByKind<B, Usual, Other> : TypeOf<B, Usual>
   : never
 
-type CorrectedByKind<B, Usual extends Side, Other extends Side, Kind = [KindOf<B>]> =
+type CorrectedByKind<B, Usual extends Side, Other extends Side> =
   IsPipe<B> extends true ? TypeOf<B, Other>
-    : Kind extends [ObjectKind] ? CorrectedObject<B, Usual, Other>
-      : Kind extends ['array'] ? Array<Corrected<PartsOf<B>, Usual, Other>>
-        : Kind extends [UnionKind] ? Corrected<PartsOf<B>, Usual, Other>
-          : Kind extends [OptionalKind]
+    : KindOf<B> extends ObjectKind ? CorrectedObject<B, Usual, Other>
+      : KindOf<B> extends 'array' ? Array<Corrected<PartsOf<B>, Usual, Other>>
+        : KindOf<B> extends UnionKind ? Corrected<PartsOf<B>, Usual, Other>
+          : KindOf<B> extends OptionalKind
             ? | NonNullable<Corrected<PartsOf<B>, Usual, Other>>
               | Extract<TypeOf<B, Other>, null | undefined>
             : TypeOf<B, true extends HasCodec<B> ? Usual : Other>
@@ -90,8 +90,8 @@ type DeepReadonly<T> = unknown extends T ? T
   : T extends (...args: never[]) => unknown ? T : { readonly [K in keyof T]: DeepReadonly<T[K]> }
 
 type IsCodec<B> = B extends { of: { _zod: { def: { reverseTransform: object } } } } ? true : false
-type IsPipe<B> = [KindOf<B>] extends ['pipe'] ? true
-  : [Unbox<Get<Get<Get<B, 'pipe'>, '0'>, 'kind'>>] extends ['schema'] ? true : false
+type IsPipe<B> = KindOf<B> extends 'pipe' ? true
+  : Unbox<Get<Get<Get<B, 'pipe'>, '0'>, 'kind'>> extends 'schema' ? true : false
 
 type ObjectKind = 'object' | 'loose_object' | 'strict_object'
 type UnionKind = 'union' | 'variant'
@@ -99,24 +99,27 @@ type OptionalKind = 'optional' | 'exact_optional' | 'nullable' | 'nullish' | 'de
 type WrapperKind = OptionalKind | 'readonly' | 'catch' | 'nonoptional'
 
 /** The schemas directly inside one. */
-type PartsOf<B, Kind = [KindOf<B>]> =
-  Kind extends [ObjectKind] ? MembersOf<ShapeOf<B>>
-    : Kind extends [UnionKind | 'intersect'] ? MembersOf<Field<B, 'options'>>
-      : Kind extends ['tuple'] ? MembersOf<Field<B, 'items'>>
-        : Kind extends ['array'] ? Field<B, 'element', 'item'>
-          : Kind extends ['record'] ? Field<B, 'valueType', 'value'>
-            : Kind extends [WrapperKind] ? Field<B, 'innerType', 'wrapped'>
-              : Kind extends ['pipe'] ? Field<B, 'in'> | Field<B, 'out'>
-                : Kind extends ['intersection'] ? Field<B, 'left'> | Field<B, 'right'> : never
+type PartsOf<B> =
+  KindOf<B> extends ObjectKind ? MembersOf<ShapeOf<B>, string>
+    : KindOf<B> extends UnionKind | 'intersect' ? MembersOf<Field<B, 'options'>, number>
+      : KindOf<B> extends 'tuple' ? MembersOf<Field<B, 'items'>, number>
+        : KindOf<B> extends 'array' ? Field<B, 'element', 'item'>
+          : KindOf<B> extends 'record' ? Field<B, 'valueType', 'value'>
+            : KindOf<B> extends WrapperKind ? Field<B, 'innerType', 'wrapped'>
+              : KindOf<B> extends 'pipe' ? Field<B, 'in'> | Field<B, 'out'>
+                : KindOf<B> extends 'intersection' ? Field<B, 'left'> | Field<B, 'right'>
+                  : never
 
-type MembersOf<B, Members = Unbox<B>> = { [K in keyof Members]: Get<B, K> }[
-  keyof Members & (Members extends readonly unknown[] ? `${number}` : string)
-]
+/** The boxes of the fields of a shape (`string`), or of the items of a list (`number`). */
+type MembersOf<B, Key> = Unbox<Get<BoxEach<B>, Key>>
+type BoxEach<B> = B extends { of: infer Members } | {}
+  ? { of: { [K in keyof Members]: { of: Members[K] } } }
+  : never
 
 type ShapeOf<B> = Field<B, 'shape', 'entries'>
 type KindOf<B> = Unbox<Field<B, 'type'>>
 
 /** A field of the definition of a zod schema, or of a valibot schema. Unknown for other schemas. */
 type Field<B, ZodKey, ValibotKey = ZodKey> =
-  [Unbox<Get<B, 'kind'>>] extends ['schema'] ? Get<B, ValibotKey>
+  Unbox<Get<B, 'kind'>> extends 'schema' ? Get<B, ValibotKey>
     : Get<Get<Get<B, '_zod'>, 'def'>, ZodKey>
