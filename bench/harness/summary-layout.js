@@ -106,13 +106,13 @@ const JOINS = {
   columns: { procedure: 'Procedure', joins: '`joins`' },
   lines: [
     ['CPU time of a fan-out to 1,000, against `ws.subscribe`', 'joins, plain', 'ratio'],
-    ['the same with history, against `ws.follow`', 'joins', 'ratio'],
+    ['CPU time of a fan-out to 1,000 with history, against `ws.follow`', 'joins', 'ratio'],
     ['heap per join, bytes', 'join-memory', 'value'],
     ['heap per join with history, bytes', 'join-memory', 'value', KEPT_JOIN_APIS],
     ['deployment: time until all have rejoined, ms', 'rejoin', 'value'],
     ['deployment: failed joins', 'rejoin', 'joins'],
-    ['the same with a quarter of a core: time, ms', 'rejoin, throttled', 'value'],
-    ['the same with a quarter of a core: failed joins', 'rejoin, throttled', 'joins']
+    ['deployment with a quarter of a core: time, ms', 'rejoin, throttled', 'value'],
+    ['deployment with a quarter of a core: failed joins', 'rejoin, throttled', 'joins']
   ].map(([workload, table, show, rows = JOIN_APIS]) => ({ workload, table, rows, show }))
 }
 
