@@ -40,6 +40,12 @@ function openGenerator (): Source {
   return { messages: read(), isClosed: () => isClosed }
 }
 
+/** Like the response of an LLM's SDK: it is open already, and only its generator closes it. */
+function openResponse (): Source {
+  const { messages, isClosed } = openGenerator()
+  return { messages: { [Symbol.asyncIterator]: () => messages[Symbol.asyncIterator]() }, isClosed }
+}
+
 /** Serves one stream, both on a socket and through a caller. */
 async function startFeed (t: Test, handler: (call: any) => unknown) {
   const seen = { isStarted: false, cleanups: 0 }
@@ -94,7 +100,7 @@ for (const [reader, [begin, outcome]] of Object.entries(READERS)) {
     })
   }
 
-  for (const [name, open] of Object.entries({ ...QUIET, 'a generator': openGenerator })) {
+  for (const [name, open] of Object.entries({ ...QUIET, 'a response': openResponse })) {
     void t.test(`${reader} closes ${name} that the handler returns too late`, async (t) => {
       const source = open()
       const feed = await startFeed(t, ({ signal }) => aborted(signal).then(() => source.messages))
@@ -105,6 +111,49 @@ for (const [reader, [begin, outcome]] of Object.entries(READERS)) {
     })
   }
 }
+
+void t.test('a generator is not started for a client that has left', async (t) => {
+  const jobs = [1, 2]
+  async function * takeJobs (): AsyncGenerator<unknown> {
+    while (jobs.length > 0) yield jobs.shift()
+  }
+  const { peer, seen } = await startFeed(t, ({ signal }) => aborted(signal).then(takeJobs))
+  peer.stream('feed', 1)
+  await until(() => seen.isStarted)
+  peer.leave(1)
+  await until(() => seen.cleanups === 1)
+  t.strictSame(jobs, [1, 2])
+})
+
+for (const isAsync of [true, false]) {
+  void t.test(`an early return of a caller runs a generator's finally (${isAsync})`, async (t) => {
+    const { messages, isClosed } = openGenerator()
+    const { caller } = await startFeed(t, () => isAsync ? turns().then(() => messages) : messages)
+    const reader = caller.feed()
+    await Promise.all([reader.next(), reader.return()])
+    t.equal(isClosed(), true)
+  })
+}
+
+void t.test('a Node.js stream with an iterator of its own outlives a reader', async (t) => {
+  const hub = new PassThrough({ objectMode: true })
+  Object.assign(hub, { [Symbol.asyncIterator]: () => on(hub, 'data') })
+  const { peer } = await startFeed(t, () => hub)
+  for (const ref of [1, 2]) peer.stream('feed', ref)
+  await until(() => hub.listenerCount('data') === 2)
+  peer.leave(1)
+  t.strictSame(await peer.rest(), ['1 499'])
+  hub.write('a')
+  t.strictSame(await peer.next(), { $to: 2, $message: ['a'] })
+})
+
+void t.test('a caller does not close an iterator that has failed', async (t) => {
+  let returns = 0
+  const iterator = { next: () => Promise.reject(new Error('broken')), return: () => returns++ }
+  const { caller } = await startFeed(t, () => ({ [Symbol.asyncIterator]: () => iterator }))
+  await t.rejects(caller.feed().next(), { message: 'broken' })
+  t.equal(returns, 0)
+})
 
 void t.test('a web stream is sent, and unlocked at its end', async (t) => {
   const messages = new Blob(['a']).stream().pipeThrough(new TextDecoderStream())

@@ -1,5 +1,4 @@
 import { StallAwareTimeout, type EventLoop } from '../event-loop.ts'
-import { isThenable } from '../foreign-value.ts'
 import type { CallScope } from './call-scope.ts'
 import { isAbort } from './steps.ts'
 import { StreamSource } from './stream-source.ts'
@@ -26,8 +25,9 @@ export class DirectStream {
   constructor (call: CallScope, owner: DirectStreamOwner, running: unknown) {
     this.#call = call
     this.#owner = owner
+    // Compatibility (0.6.0): the first `next` of a reader runs the generator's `finally` blocks.
     this.#opening = Promise.resolve(running)
-      .then((messages) => (this.#source = new StreamSource(messages, isThenable(running))))
+      .then((messages) => (this.#source = new StreamSource(messages, { alwaysStarts: true })))
   }
 
   /** Whether the source has ended by itself. */
@@ -55,6 +55,7 @@ export class DirectStream {
     } catch (error) {
       // The call's own reason says more than the error with which a source reports its closing.
       if (source.isInterrupted && isAbort(error, this.#call.reason)) return DONE
+      source.markDone()
       throw error
     }
   }

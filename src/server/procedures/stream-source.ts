@@ -11,21 +11,24 @@ import { ignoreRejection } from '../foreign-value.ts'
 export class StreamSource {
   readonly #messages: object
   readonly #iterator: AsyncIterator<unknown>
-  /** Whether the handler may have acquired something that only its generator releases. */
+  /** Whether the source may hold something that only the `finally` of its generator releases. */
   #mustStart: boolean
   #isDone = false
   #isInterrupted = false
   #closing: Promise<unknown> | undefined
 
-  /** `wasAwaited` is true if the handler has returned a promise of `messages`. */
-  constructor (messages: unknown, wasAwaited: boolean) {
+  /**
+   * `close` starts the generator of an object that may be open already, such as the response of an
+   * LLM. It starts a bare generator, which is the handler's work itself, only with `alwaysStarts`.
+   */
+  constructor (messages: unknown, { alwaysStarts = false } = {}) {
     if (!isAsyncIterable(messages)) {
       const rule = 'an async iterable: write `async * handler`'
       throw new FST_WEBSOCK_INVALID_STEP('The stream handler', rule)
     }
     this.#messages = messages
     this.#iterator = isWebStream(messages) ? read(messages) : messages[Symbol.asyncIterator]()
-    this.#mustStart = wasAwaited && this.#isGenerator
+    this.#mustStart = this.#isGenerator && (alwaysStarts || !Object.is(this.#iterator, messages))
   }
 
   /** Whether `close` has cut it short. A generator always finishes its pending `next`. */
@@ -38,7 +41,7 @@ export class StreamSource {
     return this.#iterator.next()
   }
 
-  /** Records that `next` has reported the end, so that nothing is left to close. */
+  /** Records that `next` has reported the end or failed, so that nothing is left to close. */
   markDone (): void { this.#isDone = true }
 
   /** Settles like the first call. Returns undefined if the source has ended before that. */
@@ -51,18 +54,28 @@ export class StreamSource {
   }
 
   async #close (): Promise<unknown> {
-    const messages = this.#messages
-    this.#isInterrupted = !this.#isGenerator || isNodeStream(messages)
-    if (isNodeStream(messages)) {
+    const stream = this.#nodeStream
+    this.#isInterrupted = !this.#isGenerator || stream !== undefined
+    if (stream !== undefined) {
       // A pending `next` gets the error. Without one, the event would end the process.
-      messages.on('error', () => {})
-      addAbortSignal(AbortSignal.abort(), messages)
+      stream.on('error', () => {})
+      addAbortSignal(AbortSignal.abort(), stream)
     } else if (this.#mustStart) await this.next()
     return this.#iterator.return?.()
   }
 
   get #isGenerator (): boolean {
     return Reflect.get(this.#iterator, Symbol.toStringTag) === 'AsyncGenerator'
+  }
+
+  /**
+   * The iterators of Node.js and of the package `readable-stream` name their stream. A subclass
+   * with an iterator of its own may have other readers, and must not be destroyed.
+   */
+  get #nodeStream (): Readable | undefined {
+    const messages = this.#messages
+    const isOwned = Reflect.get(this.#iterator, 'stream') === messages
+    return isOwned && isNodeStream(messages) ? messages : undefined
   }
 }
 
