@@ -96,3 +96,14 @@ for (const [name, sendInvalid] of Object.entries(INSIDE)) {
     t.strictSame(messagesOf(logs), ['a listener of a topic failed'])
   })
 }
+
+void t.test('an invalid message throws in the handler however stacks are formatted', async (t) => {
+  const { prepareStackTrace } = Error
+  t.teardown(() => { Error.prepareStackTrace = prepareStackTrace })
+  const room = procedure.join({ message, handler: (_, { send }) => sendLater(send, 0) })
+  const { peer } = await start(t, { room }, { zod: true })
+  const format = (error: Error): string => error.message
+  Error.prepareStackTrace = format
+  t.equal(brief(await peer.enter('room', 1)), '1 500')
+  t.equal(Error.prepareStackTrace, format)
+})

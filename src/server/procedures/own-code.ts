@@ -48,13 +48,20 @@ export class OwnCode {
   }
 }
 
+/** Bypasses the app's format, such as that of a source map tool, which may rename functions. */
 function captureStack (): string {
-  const { stackTraceLimit } = Error
+  const { stackTraceLimit, prepareStackTrace } = Error
   // Unlike an assignment, this does not throw under `--frozen-intrinsics`.
   Reflect.set(Error, 'stackTraceLimit', Infinity)
+  Reflect.set(Error, 'prepareStackTrace', listFunctionNames)
   try {
     return String(new Error().stack)
   } finally {
     Reflect.set(Error, 'stackTraceLimit', stackTraceLimit)
+    Reflect.set(Error, 'prepareStackTrace', prepareStackTrace)
   }
+}
+
+function listFunctionNames (_error: Error, frames: NodeJS.CallSite[]): string {
+  return frames.map((frame) => frame.getFunctionName()).join('\n')
 }
