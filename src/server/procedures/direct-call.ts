@@ -13,8 +13,9 @@ import { FST_WEBSOCK_CANCELLED } from '../errors.ts'
 import { ignoreRejection } from '../foreign-value.ts'
 import type { AppendOptions } from '../handler/topic-context.ts'
 import type { KeptTopic } from '../handler/topic.ts'
-import { childOf, type Log } from '../log.ts'
+import type { Log } from '../log.ts'
 import { Mismatch } from '../messages/check.ts'
+import { buildCallLogger } from './call-logger.ts'
 import { CallScope } from './call-scope.ts'
 import type { CompiledProcedure } from './compiled.ts'
 import { DeclaredError, type CallSource } from './context.ts'
@@ -234,8 +235,7 @@ export class DirectCall extends CallScope implements CallSource {
   revokeOn (): Promise<void> { return RESOLVED }
 
   get log (): FastifyBaseLogger {
-    const bindings = { procedure: this.procedure.path, ref: this.key }
-    return (this.#log ??= childOf<FastifyBaseLogger>(this.#owner.log, bindings))
+    return (this.#log ??= buildCallLogger(this.#owner.log, this.procedure.path, this.key))
   }
 
   append (topic: KeptTopic, message: unknown, options?: AppendOptions): Promise<Position> {
