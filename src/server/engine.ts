@@ -73,7 +73,7 @@ export interface EngineListener {
  *   twice.
  *
  * The library never makes two concurrent calls of `subscribe` or `unsubscribe` for one topic.
- * docs/reference/custom-engines.md describes the conformance suite that checks this contract.
+ * docs/deployment/scaling.md describes the conformance suite that checks this contract.
  */
 export interface Engine {
   /** The name in log entries and stats, such as `redis`. */
