@@ -1,5 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import { Type, type FastifyPluginAsyncTypebox } from '@fastify/type-provider-typebox'
+import {
+  Type, type FastifyPluginAsyncTypebox, type TypeBoxTypeProvider
+} from '@fastify/type-provider-typebox'
+import { createProcedure, withTypeProvider, type ContractOf } from 'fastify-websock'
 
 interface TokenAuthOptions {
   /** Resolves with the token's claims, or with undefined if it is invalid or has expired. */
@@ -18,21 +21,35 @@ const ASK_AFTER_MS = [0, 2000, 5000]
 /** When to stop waiting. It must be below `initTimeoutMs`. */
 const GIVE_UP_AFTER_MS = 9000
 
-export const schema = {
+const procedure = createProcedure<{ State: { user: string }, TypeProvider: TypeBoxTypeProvider }>()
+const { defineWebsocketRoute } = withTypeProvider<TypeBoxTypeProvider>()
+
+const schema = {
   websocket: {
-    receive: Type.Union([
-      Type.Object({ event: Type.Literal('whoami') }),
-      Type.Object({ event: Type.Literal('renew'), token: Token })
-    ]),
     send: Type.Object({ event: Type.Literal('authenticate'), ref: Type.Optional(Type.String()) }),
-    answer: Type.Object({ token: Type.Optional(Type.Union([Token, Type.Null()])) }),
-    replies: { whoami: Type.String(), renew: Type.Null() }
+    answer: Type.Object({ token: Type.Optional(Type.Union([Token, Type.Null()])) })
   }
 }
 
-/** Asks each new connection for an access token, which the client can renew before it expires. */
-export const tokenAuth: FastifyPluginAsyncTypebox<TokenAuthOptions> = async (app, options) => {
-  app.get('/ws/token', {
+function createRoute ({ verifyToken }: TokenAuthOptions) {
+  const whoami = procedure.query({
+    output: Type.String(),
+    handler: (_input, { state }) => state.user
+  })
+
+  const renew = procedure.mutation({
+    input: Token,
+    async handler (token, { state, ws }) {
+      const claims = await verifyToken(token)
+      if (claims?.sub !== state.user) {
+        throw Object.assign(new Error('The token is invalid'), { statusCode: 401 })
+      }
+      // Replaces the earlier deadline.
+      ws?.closeAt(claims.exp * 1000, ...EXPIRED)
+    }
+  })
+
+  return defineWebsocketRoute({
     schema,
     websocketHandler: {
       async init (_args, ws) {
@@ -42,29 +59,23 @@ export const tokenAuth: FastifyPluginAsyncTypebox<TokenAuthOptions> = async (app
         if (answer === undefined) {
           return ws.stop('normal', NO_ANSWER)
         }
-        const claims = answer.token ? await options.verifyToken(answer.token) : undefined
+        const claims = answer.token ? await verifyToken(answer.token) : undefined
         if (claims === undefined) {
           return ws.stop('normal', UNAUTHORIZED)
         }
         ws.closeAt(claims.exp * 1000, ...EXPIRED)
         return ws.ok({ user: claims.sub })
       },
-      on: {
-        event: {
-          whoami: (_message, { user }, ws) => ws.reply(user),
-          async renew ({ token }, { user }, ws) {
-            const claims = await options.verifyToken(token)
-            if (claims?.sub !== user) {
-              throw Object.assign(new Error('The token is invalid'), { statusCode: 401 })
-            }
-            // Replaces the earlier deadline.
-            ws.closeAt(claims.exp * 1000, ...EXPIRED)
-            return ws.reply()
-          }
-        }
-      }
+      procedures: { whoami, renew }
     }
   })
+}
+
+export type Contract = ContractOf<ReturnType<typeof createRoute>>
+
+/** Asks each new connection for an access token, which the client can renew before it expires. */
+export const tokenAuth: FastifyPluginAsyncTypebox<TokenAuthOptions> = async (app, options) => {
+  app.get('/ws/token', createRoute(options))
 }
 
 /** Resolves with the first answer to any of the questions, or with undefined if none comes. */

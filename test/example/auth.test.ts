@@ -4,7 +4,7 @@ import { connect } from '../helpers/client.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { buildApp, type Teardown } from '../helpers/server.ts'
 import { turns, until } from '../helpers/until.ts'
-import { errorOf, openClient, sendJson, startPlugin, untilClosed } from './helpers.ts'
+import { apiOf, errorOf, openClient, sendJson, startPlugin, untilClosed } from './helpers.ts'
 
 const SECRET = 'a secret of more than 32 characters'
 const WHOAMI = { $call: 'whoami', ref: '1' }
@@ -92,8 +92,8 @@ async function startWithTokens (t: Teardown, tokens: string[]) {
     await turns()
     return { token: tokens.shift() }
   })
-  const whoami = () => client.request({ event: 'whoami' }, { retry: true })
-  const renew = (token: string) => client.request({ event: 'renew', token })
+  const whoami = () => apiOf(client).whoami(undefined, { retry: true })
+  const renew = (token: string) => apiOf(client).renew(token)
   return { client, proxy, verified, whoami, renew }
 }
 
@@ -127,11 +127,12 @@ void t.test('tokens: a failed renewal leaves the connection open', async (t) => 
 })
 
 void t.test('tokens: a renewal replaces the deadline', async (t) => {
-  const { client, verified, whoami } = await startWithTokens(t, ['ann 1', 'ann 2'])
+  const { client, verified, whoami, renew } = await startWithTokens(t, ['ann 1', 'ann 2'])
   await whoami()
   const states: object[] = []
   client.subscribe((state) => { states.push(state) })
-  client.send({ event: 'renew', token: 'ann expired' })
+  // The connection may close before the reply.
+  await Promise.allSettled([renew('ann expired')])
   await until(() => verified.includes('ann 2'))
   t.match(states[1], { status: 'waiting', code: 3000, reason: 'the token has expired' })
 })

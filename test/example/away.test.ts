@@ -1,10 +1,9 @@
 import t from 'tap'
 import { startProxy } from '../helpers/proxy.ts'
 import { until } from '../helpers/until.ts'
-import { openClient, startPlugin, type AnyClient } from './helpers.ts'
+import { apiOf, openClient, startPlugin, type AnyClient } from './helpers.ts'
 
-const say = (client: AnyClient, text: string) =>
-  client.request({ event: 'say', text }, { retry: true })
+const say = (client: AnyClient, text: string) => apiOf(client).say({ text }, { retry: true })
 
 void t.test('replays missed messages from the position in the URL', async (t) => {
   const server = await startPlugin(t, 'recipes/away')

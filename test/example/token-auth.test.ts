@@ -2,7 +2,7 @@
 import t from 'tap'
 import type { Teardown } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
-import { openClient, startPlugin, untilClosed } from './helpers.ts'
+import { apiOf, openClient, startPlugin, untilClosed } from './helpers.ts'
 
 /** `getToken` is called with the number of the question. The token `short` expires immediately. */
 async function start (t: Teardown, getToken: (question: number) => unknown) {
@@ -18,7 +18,7 @@ async function start (t: Teardown, getToken: (question: number) => unknown) {
   client.subscribe((state) => { if ('code' in state) closeCodes.push(state.code) })
   let questions = 0
   client.answer('authenticate', async () => ({ token: await getToken(++questions) }))
-  const whoami = () => client.request({ event: 'whoami' }, { retry: true })
+  const whoami = () => apiOf(client).whoami(undefined, { retry: true })
   return { client, closeCodes, errors, whoami }
 }
 

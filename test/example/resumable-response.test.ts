@@ -1,0 +1,82 @@
+import t from 'tap'
+import type { Teardown, TestServer } from '../helpers/server.ts'
+import { gate, until } from '../helpers/until.ts'
+import { createNetwork, joinRoom, openClient, startPlugin, type Room } from './helpers.ts'
+
+const ID = '0123456789abcdef'
+const text = (text: string) => ({ event: 'text', text })
+const end = (failed: boolean) => ({ event: 'end', failed })
+
+/** Returns a function that starts a node, and counts the model's runs on all of them. */
+function createCluster (t: Teardown, generate: () => AsyncIterable<string>) {
+  const network = createNetwork()
+  const deadlines = new Map<string, number>()
+  const cluster = { runs: 0, deadlines, startNode }
+
+  function startNode (): Promise<TestServer> {
+    const websock = { engine: network.createEngine() }
+    return startPlugin(t, 'recipes/resumable-response', { options: { model, claim }, websock })
+  }
+  function model (): AsyncIterable<string> {
+    cluster.runs++
+    return generate()
+  }
+  async function claim (id: string, deadline: number) {
+    const isNew = !deadlines.has(id)
+    if (isNew) deadlines.set(id, deadline)
+    return { deadline: deadlines.get(id), isNew }
+  }
+  return cluster
+}
+
+function visit (t: Teardown, node: TestServer): Promise<Room> {
+  return joinRoom(openClient(t, node.url('/ws/responses')), { id: ID, prompt: 'hi' }, 'respond')
+}
+
+async function readToEnd ({ messages }: Room): Promise<unknown[]> {
+  await until(() => messages.at(-1)?.event === 'end')
+  return messages
+}
+
+void t.test('continues without a reader, and replays everything on another node', async (t) => {
+  const rest = gate()
+  const cluster = createCluster(t, async function * () {
+    yield 'one '
+    await rest.opened
+    yield 'two'
+  })
+  const page = await visit(t, await cluster.startNode())
+  await until(() => page.messages.length === 1)
+  page.leave()
+  rest.open()
+
+  const reloaded = await visit(t, await cluster.startNode())
+  t.strictSame(await readToEnd(reloaded), [text('one '), text('two'), end(false)])
+  t.equal(cluster.runs, 1)
+})
+
+void t.test('ends the response as failed when the model throws', async (t) => {
+  const node = await createCluster(t, async function * () {
+    yield 'one'
+    throw new Error('out of credit')
+  }).startNode()
+  t.strictSame(await readToEnd(await visit(t, node)), [text('one'), end(true)])
+  t.match(node.logs, [{ err: { message: 'out of credit' } }])
+})
+
+void t.test('ends the response of a stopped process at its deadline', async (t) => {
+  const cluster = createCluster(t, async function * () {
+    yield 'one'
+    await gate().opened
+  })
+  const writer = await cluster.startNode()
+  const page = await visit(t, writer)
+  await until(() => page.messages.length === 1)
+  page.leave()
+  await writer.app.close()
+
+  cluster.deadlines.set(ID, Date.now())
+  const reloaded = await visit(t, await cluster.startNode())
+  t.strictSame(await readToEnd(reloaded), [text('one'), end(true)])
+  t.equal(cluster.runs, 1)
+})
