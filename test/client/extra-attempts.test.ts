@@ -1,7 +1,9 @@
 // A call during a long backoff adds an attempt to connect, and changes nothing else.
 import t, { type Test } from 'tap'
-import { createApi, join, readStream } from '../../src/client/index.ts'
-import { acknowledge, simulate, track, type Options, type Simulation } from './simulation.ts'
+import { connect, createApi, join, readStream, type Client } from '../../src/client/index.ts'
+import {
+  acknowledge, FakeClock, FakeSocket, replace, simulate, track, type Options, type Simulation
+} from './simulation.ts'
 
 const DEFAULT_BACKOFF = { firstWaitMs: undefined, maxWaitMs: undefined } as unknown as Options
 /** With the fixed `Math.random`: the delay of an extra attempt, and the longest backoff. */
@@ -107,6 +109,49 @@ void t.test('the scheduled attempt replaces an extra one that hangs', async (t) 
   sim.isReachable = true
   t.equal(await countAttempts(sim, 1), 1)
   t.strictSame([hanging.readyState, sim.status], [3, 'open'])
+})
+
+/** Connects through a `url` function that throws during an outage, and then calls `fetchUrl`. */
+async function callBeforeBackoffEnds (
+  t: Test, fetchUrl: (signal: AbortSignal) => Promise<string>, options?: Options
+): Promise<{ client: Client<any>, clock: FakeClock }> {
+  const clock = new FakeClock(t)
+  replace(t, Math, 'random', () => 0.5)
+  class Socket extends FakeSocket {
+    constructor () {
+      super()
+      queueMicrotask(() => this.accept())
+    }
+  }
+  let isDown = true
+  const client: Client<any> = connect<any>(({ signal }) => {
+    return isDown ? Promise.reject(new Error('down')) : fetchUrl(signal)
+  }, { WebSocket: Socket, giveUp: { attempts: 8 }, ...options } as never)
+  t.teardown(() => client.close())
+  await clock.advance(OUTAGE_MS + BACKOFF_MS - 2000)
+  isDown = false
+  track(client.request({} as never))
+  return { client, clock }
+}
+
+void t.test('the scheduled attempt takes over a url function that is running', async (t) => {
+  const signals: AbortSignal[] = []
+  const { client, clock } = await callBeforeBackoffEnds(t, (signal) => {
+    signals.push(signal)
+    return new Promise((resolve) => { setTimeout(() => resolve('ws://simulated'), 3000) })
+  })
+  await clock.advance(DELAY_MS + 3000)
+  t.strictSame(signals.map(({ aborted }) => aborted), [false])
+  t.equal(client.getSnapshot().status, 'open')
+})
+
+void t.test('an attempt that was taken over times out like the scheduled one', async (t) => {
+  const hang = (): Promise<string> => new Promise(() => {})
+  const { client, clock } = await callBeforeBackoffEnds(t, hang, { connectTimeoutMs: 4000 })
+  await clock.advance(2000 + 3999)
+  t.equal(client.getSnapshot().status, 'connecting')
+  await clock.advance(1)
+  t.match(client.getSnapshot(), { status: 'closed', reason: 'gave up after 8 attempts: timeout' })
 })
 
 void t.test('an extra connection that closes immediately is no failure', async (t) => {
