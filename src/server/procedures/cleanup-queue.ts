@@ -51,12 +51,13 @@ export class CleanupQueue {
     if (this.#afterCallback.length === 0) return this.#running
     const due = this.#afterCallback
     this.#afterCallback = []
-    for (const cleanup of due) this.#watch(cleanup, this.#run(cleanup))
+    // Compatibility (0.6.0): the next callback follows the microtasks of a synchronous cleanup.
+    for (const cleanup of due) this.#watch(cleanup, this.#run(cleanup) ?? Promise.resolve())
     // A cleanup can end other calls, and so add more.
     return this.start(isLast)
   }
 
-  /** Runs them within the time limit. Synchronous cleanups need no timer and no promise. */
+  /** Runs them within the time limit. Synchronous cleanups need no timer. */
   #run ({ run, report }: Cleanup): Promise<void> | undefined {
     const running = run()
     if (running === undefined) return undefined
@@ -73,8 +74,7 @@ export class CleanupQueue {
     })
   }
 
-  #watch ({ isSerial }: Cleanup, limited: Promise<void> | undefined): void {
-    if (limited === undefined) return
+  #watch ({ isSerial }: Cleanup, limited: Promise<void>): void {
     this.#connection.tasks.delayTerminate(limited)
     if (!isSerial) return
     const all = Promise.all([this.#running, limited]).then(() => {
