@@ -107,6 +107,22 @@ void t.test('a schema with a synchronous refinement keeps its meaning', async (t
   })
 })
 
+void t.test('a validator still decides about what a transform throws', async (t) => {
+  const catching: Compiler = ({ schema }) => (data) => {
+    try {
+      return { value: schema.parse(data) }
+    } catch (error) {
+      return { error }
+    }
+  }
+  const { api } = await serve(t, catching, {
+    throws: procedure.query({ input: z.string().transform((s) => JSON.parse(s)), handler: echo }),
+    rejects: procedure.query({ input: z.string().refine(reject), handler: echo })
+  })
+  t.match(await outcomeOf(api.throws('{')), { statusCode: 400, message: /JSON/ })
+  t.equal((await outcomeOf(api.rejects('{'))).statusCode, 500)
+})
+
 async function serveGated (t: Parameters<typeof serve>[0], handler: object = {}) {
   const gates: Array<(isValid: boolean) => void> = []
   const ran: string[] = []

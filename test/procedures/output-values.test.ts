@@ -146,6 +146,21 @@ void t.test('does not warn of a promise that the schema strips', async (t) => {
   t.strictSame(logs, [])
 })
 
+void t.test('does not warn of instances from which a JSON Schema reads its values', async (t) => {
+  const output = Type.Object({ error: Type.Object({ message: Type.String() }), re: Type.String() })
+  const handler = (): unknown => ({ error: new Error('failed'), re: /a+/ })
+  const { api, logs } = await serve(t, 'typebox', { get: procedure.query({ output, handler }) })
+  t.strictSame([await api.get(), logs], [{ error: { message: 'failed' }, re: 'a+' }, []])
+})
+
+void t.test('a transform that changes a result in place runs once', async (t) => {
+  const output = z.any().transform((row) => Object.assign(row, { count: row.count + 1 }))
+  const { api } = await serve(t, 'zod', {
+    get: procedure.query({ output, handler: () => ({ count: 0 }) })
+  })
+  t.strictSame(await api.get(), { count: 1 })
+})
+
 void t.test('points to procedure.stream for a generator as another handler', async (t) => {
   const { api, logs } = await serve(t, 'zod', {
     words: procedure.query({ async * handler () { yield 'a' } }),

@@ -1,7 +1,7 @@
 import { buildCallCheck, toThrownMismatch, type Check } from './check.ts'
 import type { MessageCompilers } from './compilers.ts'
 import { hasZodCallback } from './zod-callbacks.ts'
-import { buildZodRun } from './zod-run.ts'
+import { buildZodRun, Thrown } from './zod-run.ts'
 
 /** The function with which zod or valibot parses a value. Its outcome is the library's own. */
 type Run = (input: never, context: never) => unknown
@@ -11,7 +11,7 @@ type Intercept = (wrap: (run: Run) => Run) => object
 
 /** One call of the route's validator. */
 interface Pass {
-  /** The promise of the schema, or in a second pass what it has resolved with. */
+  /** The promise of the schema. In a second pass, what it has resolved with, or a `Thrown`. */
   outcome?: unknown
 }
 
@@ -28,6 +28,7 @@ export function buildAsyncCheck (schema: object, compilers: MessageCompilers): C
 
   let current: Pass | undefined
   const standIn = intercept((run) => (input, context) => {
+    if (current?.outcome instanceof Thrown) throw current.outcome.cause
     if (current?.outcome !== undefined) return current.outcome
     const outcome = run(input, context)
     if (current !== undefined && outcome instanceof Promise) current.outcome = outcome
@@ -48,10 +49,13 @@ export function buildAsyncCheck (schema: object, compilers: MessageCompilers): C
     const first: Pass = {}
     const verdict = checkIn(first, value)
     if (!(first.outcome instanceof Promise)) return verdict
-    // An async validator awaits the schema itself.
-    if (verdict instanceof Promise) return first.outcome.then(() => verdict, toThrownMismatch)
-    return first.outcome.then((outcome: unknown) => checkIn({ outcome }, value))
-      .catch(toThrownMismatch)
+    return first.outcome.then(
+      // An async validator has awaited the schema itself.
+      (outcome: unknown) => verdict instanceof Promise ? verdict : checkIn({ outcome }, value),
+      // A validator may catch what a transform throws, and report it as the client's mistake.
+      (error: unknown) =>
+        error instanceof Thrown ? checkIn({ outcome: error }, value) : toThrownMismatch(error)
+    ).catch(toThrownMismatch)
   }
 }
 

@@ -1,4 +1,4 @@
-import { toJson } from '../foreign-value.ts'
+import { isThenable, toJson } from '../foreign-value.ts'
 import { literalsOf } from './discriminator.ts'
 import { conjunctsOf, enter, resolve, type Located } from './references.ts'
 import { alternativesOf, isObject, toObject, type SchemaObject } from './subschemas.ts'
@@ -66,7 +66,12 @@ class CheckBuilder {
     if (!isObject(properties)) return undefined
     const checks = Object.entries(properties)
       .map(([name, child]) => [name, this.#buildChild(child, located)] as const)
-    return forObjects(this.#observe, compilePropertyChecks(checks, this.#checkLeaf))
+    // The serializer reads declared properties from any object, such as the `message` of an error.
+    const observe = this.#observe
+    const observeUnread: Observe | undefined = observe && ((value) => {
+      if (typeof value !== 'object' || isThenable(value)) observe(value)
+    })
+    return forObjects(observeUnread, compilePropertyChecks(checks, this.#checkLeaf))
   }
 
   #buildOtherProperties (located: Located): CheckSendable | undefined {
@@ -208,7 +213,8 @@ export function checkAll (value: unknown, observe?: Observe): void {
 }
 
 function checkLeaf (value: unknown, observe: Observe | undefined): void {
-  if (observe !== undefined && !isPlainData(value)) observe(value)
+  // For a string, the serializer writes the source of a regular expression.
+  if (observe !== undefined && !isPlainData(value) && !(value instanceof RegExp)) observe(value)
   if (typeof value === 'function' || typeof value === 'symbol') reject(value)
 }
 

@@ -15,6 +15,9 @@ interface Context {
   readonly sync: object
 }
 
+/** The rejection that stands for a synchronous throw, which is its `cause`. */
+export class Thrown extends Error {}
+
 /**
  * Builds a function that parses a payload once: synchronously, unless a callback returns a promise
  * or throws. Every promise that it creates is handled.
@@ -56,7 +59,7 @@ function handlePromise (callback: Callback): Callback {
     try {
       result = callback(...args)
     } catch (error) {
-      result = Promise.reject(error)
+      result = Promise.reject(new Thrown('a callback has thrown', { cause: error }))
     }
     if (result instanceof Promise) ignoreRejection(result)
     return result

@@ -9,6 +9,8 @@ type Loss = readonly [kind: WarningKind, problem: string]
 
 /** As in `markDates`, which reports what is deeper. */
 const MAX_DEPTH = 1000
+/** Getters and `toJSON` may create new objects at each level, so a search needs a limit. */
+const MAX_SEARCHED_OBJECTS = 100_000
 
 const PROMISE: Loss = ['promise', 'is a promise, whose value is not sent: await it']
 const FILE: Loss = ['file', 'is a File, a Blob or a FormData, whose content is not sent: serve ' +
@@ -108,7 +110,8 @@ function findField (
   for (const [object, path] of paths) {
     for (const [key, child] of readEntries(object)) {
       if (matches(child, object)) return `${path}/${key}`
-      if (isContainer(child) && !paths.has(child)) paths.set(child, `${path}/${key}`)
+      const isNew = isContainer(child) && !paths.has(child)
+      if (isNew && paths.size < MAX_SEARCHED_OBJECTS) paths.set(child, `${path}/${key}`)
     }
   }
   return undefined

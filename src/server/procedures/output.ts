@@ -4,7 +4,7 @@ import { buildCallCheck, Mismatch, rejectPromise, type Check } from '../messages
 import type { MessageCompilers } from '../messages/compilers.ts'
 import { buildStandardCheck, buildStrip, isStandardSchema } from '../messages/strip.ts'
 import { forbidPromises } from '../messages/zod-callbacks.ts'
-import { buildZodEncode, hasZodCodec } from '../messages/zod.ts'
+import { buildZodEncode, hasZodCodec, isZodSchema } from '../messages/zod.ts'
 import { checkValidator, isJsonSchema } from './schema-library.ts'
 import type { Warnings } from './warnings.ts'
 
@@ -46,13 +46,15 @@ function buildStrippingCheck (
   schema: object, compilers: MessageCompilers, parse: Check | undefined, onUnstripped: () => void
 ): Check {
   const validate = buildCallCheck(schema, compilers, () => ACCEPTED)
+  // A transform of the root may change the value in place, which must not happen twice.
+  const mayBeSame = isZodSchema(schema) ? schema._zod.def.type === 'pipe' : 'pipe' in schema
   return (value) => {
     const verdict = validate(value)
     // A validator that is async for the sake of inputs need not keep a schema from being sent.
     if (verdict instanceof Promise && parse !== undefined) return parse(value)
     rejectPromise(verdict, 'the validator of the schema')
     const isObject = typeof value === 'object' && value !== null
-    if (verdict !== ACCEPTED && !(isObject && verdict === value)) return verdict
+    if (verdict !== ACCEPTED && (verdict !== value || !isObject || mayBeSame)) return verdict
 
     const parsed = parseIfPossible(parse, value)
     if (parsed !== undefined) return parsed.value
