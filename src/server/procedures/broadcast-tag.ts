@@ -1,7 +1,7 @@
 import { topicTagOf } from '../connection/requests/protocol.ts'
 
-/** Together they limit the cache to about 1 MB. */
-const MAX_RECENT_TAGS = 4000
+/** Together they limit the cache to about 3 MB. */
+const MAX_RECENT_TAGS = 10_000
 const MAX_CACHED_NAME_LENGTH = 128
 
 /** A tag is a SHA-256, and each join and each broadcast needs one. */
