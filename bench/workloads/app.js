@@ -5,6 +5,8 @@ const { measureTable } = require('../harness/table')
 
 const CONNECTIONS = 16
 const MEMBERS = 1000
+/** With one message per system call, code runs less often per second, and is optimized later. */
+const SLOW_WARM_UP = 1.5
 
 const BARE_WS = { name: 'bare ws', server: 'app/ws', protocol: 'ws' }
 const BARE_WS_AGAIN = { ...BARE_WS, name: 'bare ws, again (A/A)', noise: true }
@@ -31,7 +33,8 @@ const TABLES = [
     group: 'queries',
     title: 'Query, one in flight',
     rows: [...CALL_ROWS, FASTIFY, BARE_WS_AGAIN],
-    load: { scenario: 'quote', inFlight: 1 }
+    load: { scenario: 'quote', inFlight: 1 },
+    warmUpFactor: SLOW_WARM_UP
   },
   {
     group: 'queries',
@@ -67,6 +70,7 @@ const TABLES = [
     title: 'Leave and join',
     rows: ROOM_ROWS,
     load: { scenario: 'navigate' },
+    warmUpFactor: SLOW_WARM_UP,
     rooms: { isShared: false }
   }
 ]
@@ -78,7 +82,8 @@ function ourRow (schemas) {
 }
 
 async function measureCpu ({ load, mode }, table) {
-  const { title, rows, connections = CONNECTIONS, rooms } = table
+  const { title, rows, connections = CONNECTIONS, rooms, warmUpFactor = 1 } = table
+  const { warmUpCpuMs } = mode.app
   return {
     name: `app: ${title}`,
     title: `${title}: CPU time`,
@@ -86,7 +91,7 @@ async function measureCpu ({ load, mode }, table) {
     better: 'lower',
     ...await measureTable({
       load,
-      mode: { ...mode, ...mode.app },
+      mode: { ...mode, ...mode.app, warmUpCpuMs: warmUpCpuMs && warmUpCpuMs * warmUpFactor },
       rows,
       connections,
       isCpu: true,
