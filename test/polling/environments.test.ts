@@ -54,12 +54,18 @@ for (const moment of ['before', 'after']) {
 }
 
 void t.test('a send that waits for a free connection gets that of its own poll', async (t) => {
-  const { app, url } = await startPolling(t)
+  const { url, http } = await startPolling(t)
   const realFetch = fetch
+  const outcomes: string[] = []
   let previous: Promise<unknown> = Promise.resolve()
-  t.capture(globalThis, 'fetch', (url: string, options: RequestInit) => {
-    const response = previous.then(() => realFetch(url, options))
-    previous = Promise.allSettled([response])
+  t.capture(globalThis, 'fetch', (address: string, options: RequestInit) => {
+    // The client of an earlier test may still be closing.
+    if (address !== http('/')) return realFetch(address, options)
+    const response = previous.then(() => realFetch(address, options))
+    const [command] = Buffer.from(options.body as Uint8Array).toString().split(' ')
+    previous = response
+      .then(({ status }) => status, ({ name }: Error) => name)
+      .then((outcome) => outcomes.push(`${command} ${outcome}`))
     return response
   })
   const { client, messages, codes, opened } = dial(t, url('/'))
@@ -67,8 +73,7 @@ void t.test('a send that waits for a free connection gets that of its own poll',
   client.send('one')
   await until(() => messages.length > 0)
   t.strictSame([messages, codes], [['one'], []])
-  // `open`, `send`, and the poll with the echo. The server has not waited for the first to expire.
-  t.strictSame(app.websock.stats().polling?.responses, { 200: 3 })
+  t.strictSame(outcomes.slice(0, 3), ['open 200', 'poll AbortError', 'send 200'])
 })
 
 void t.test('carries text without TextEncoder and TextDecoder', async (t) => {
