@@ -1,7 +1,7 @@
 import cors, { type FastifyCorsOptions } from '@fastify/cors'
 import t, { type Test } from 'tap'
 import { echo, startServer, type TestServer } from '../helpers/server.ts'
-import { post } from './helpers.ts'
+import { post, TYPE } from './helpers.ts'
 
 const origin = 'https://other.example'
 const polling = { websocketOptions: { longPolling: true }, websocketHandler: echo }
@@ -37,6 +37,21 @@ void t.test('rejects a preflight that asks for a header of a proxy', async (t) =
   t.equal((await preflight(http('/'), 'x-forwarded-host', 'GET')).status, 403, 'any method')
   const versioned = await preflight(http('/versioned'), 'accept-version,x-forwarded-host')
   t.equal(versioned.status, 403, 'a route that the preflight itself does not match')
+})
+
+void t.test('rejects it if rewriteUrl finds the route by the method or by Accept', async (t) => {
+  const { http } = await startServer(t, async (app) => {
+    await app.register(cors)
+    app.get('/chat', polling)
+  }, {
+    fastify: {
+      rewriteUrl ({ method, headers, url = '/' }) {
+        return url === '/' && method === 'POST' && headers.accept === TYPE ? '/chat' : url
+      }
+    }
+  })
+  t.equal((await preflight(http('/'), 'x-forwarded-host')).status, 403)
+  t.equal((await preflight(http('/other'), 'x-forwarded-host')).status, 204)
 })
 
 void t.test('leaves other headers and other routes to the app', async (t) => {

@@ -1,4 +1,5 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
+import { POLLING_TYPE } from '../../wire/polling.ts'
 
 const FORBIDDEN = 403
 
@@ -20,6 +21,14 @@ const PROXY_HEADER = new RegExp([
 /** True for the request with which a browser asks what a page of another origin may send. */
 export function isPreflight ({ method, headers }: IncomingMessage): boolean {
   return method === 'OPTIONS' && headers['access-control-request-method'] !== undefined
+}
+
+/** Returns a view of a preflight as the polling request that may follow it, for `rewriteUrl`. */
+export function asPollingRequest (preflight: IncomingMessage): IncomingMessage {
+  return Object.create(preflight, {
+    method: { value: 'POST' },
+    headers: { value: { ...preflight.headers, accept: POLLING_TYPE } }
+  }) as IncomingMessage
 }
 
 /**
