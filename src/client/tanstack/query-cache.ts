@@ -10,7 +10,6 @@ export interface QueryCache {
 export interface CachedQuery {
   readonly queryKey: readonly unknown[]
   readonly options: {
-    readonly queryKey?: readonly unknown[]
     readonly queryFn?: unknown
     readonly persister?: unknown
   }

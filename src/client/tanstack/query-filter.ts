@@ -1,6 +1,6 @@
 import type { Signature } from '../../wire/procedure.ts'
 import type { CachedQuery } from './query-cache.ts'
-import { hasNoInput } from './query-key.ts'
+import { findPathLength } from './query-key.ts'
 
 /**
  * Names cached queries, such as `{ path: 'tickets' }` or `{ path: 'tickets.get', input: { id } }`.
@@ -45,14 +45,16 @@ export function buildMatcher (filters: unknown): (query: CachedQuery) => boolean
   })
 }
 
-/** Returns the input in a query's key, which has at least `pathLength` names before it. */
-function findInput ({ queryKey, options }: CachedQuery, pathLength: number): unknown {
-  const rest = queryKey.slice(pathLength)
+/** Returns the input in a query's key, which has at least `minPathLength` names before it. */
+function findInput ({ queryKey, options }: CachedQuery, minPathLength: number): unknown {
+  const pathLength = findPathLength(queryKey)
+  if (pathLength !== undefined && pathLength >= minPathLength) return queryKey[pathLength]
+
+  const rest = queryKey.slice(minPathLength)
   const object = rest.find((part) => typeof part === 'object')
   if (object !== undefined) return object
-  // A hydrated query has neither a function nor the key of `queryOf` until it is shown.
-  const mayEndWithName = !options.queryFn || hasNoInput(options.queryKey ?? queryKey)
-  return mayEndWithName ? undefined : rest.at(-1)
+  // A hydrated query has no function until it is shown, and its key may end with a name.
+  return options.queryFn ? rest.at(-1) : undefined
 }
 
 function differs (actual: unknown, wanted: unknown): boolean {

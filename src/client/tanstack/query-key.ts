@@ -1,19 +1,25 @@
-/** The keys that end with the name of a procedure. Nothing else tells it from a string input. */
-const keysWithoutInput = new WeakSet<readonly unknown[]>()
+/**
+ * The paths of all keys so far. Nothing else tells the name of a procedure from a string input, and
+ * a mark on the key itself would be lost when Vue or the application copies it.
+ */
+const paths = new Set<string>()
 
 /** Returns the parts of the path, followed by the input. */
 export function buildQueryKey (path: string, input: unknown): unknown[] {
+  paths.add(path)
   const names = path.split('.')
   // `skipToken` has a key of its own, or it would show and disable the query without an input.
   if (typeof input === 'symbol') return [...names, '$skip']
-  if (input !== undefined) return [...names, toHashable(input, new Map())]
-  keysWithoutInput.add(names)
-  return names
+  return input === undefined ? names : [...names, toHashable(input, new Map())]
 }
 
-/** True for the very array that `buildQueryKey` has returned for a call without an input. */
-export function hasNoInput (key: readonly unknown[]): boolean {
-  return keysWithoutInput.has(key)
+/** Returns the number of names in a key, if it starts with a path that `buildQueryKey` has seen. */
+export function findPathLength (key: readonly unknown[]): number | undefined {
+  for (let length = key.length; length > 0; length--) {
+    const names = key.slice(0, length)
+    if (names.every((name) => typeof name === 'string') && paths.has(names.join('.'))) return length
+  }
+  return undefined
 }
 
 /**

@@ -65,6 +65,26 @@ void t.test('a filter leaves out only the queries whose keys contradict it', asy
   t.strictSame(errors, [])
 })
 
+void t.test('finds the input in a key that was copied, as Vue does, or extended', async (t) => {
+  const page = await setUp(t)
+  await page.joined()
+  const { users } = page.api as any
+  const keys = {
+    count: [...queryOf(users.count, undefined).queryKey],
+    ann: [...queryOf(users.get, 'ann').queryKey, 'en'],
+    bob: [...queryOf(users.get, 'bob').queryKey, 'en']
+  }
+  const fetched: string[] = []
+  for (const [name, queryKey] of Object.entries(keys)) {
+    page.show({ queryKey, queryFn: () => fetched.push(name) })
+  }
+  await page.settle()
+  fetched.length = 0
+  await page.store.broadcast(page.app, { refetch: [{ path: 'users', input: 'ann' }] })
+  await page.settle()
+  t.strictSame(fetched, ['count', 'ann'])
+})
+
 void t.test('only limits what messages and reconnects refetch', async (t) => {
   const page = await showAll(t, [{ path: 'users.get' }, { path: 'sentinel' }])
   t.equal(await page.refetchedBy([{}]), 'ann bob')
