@@ -6,7 +6,7 @@ import type { Subscription } from '../types.ts'
 import { watchFirstLoads } from './first-loads.ts'
 import type { CachedQuery, QueryCache } from './query-cache.ts'
 import { buildMatcher, type QueryFilter } from './query-filter.ts'
-import { StaleQueries } from './stale-queries.ts'
+import { hasTemporaryError, StaleQueries } from './stale-queries.ts'
 
 const DEFAULT_THROTTLE_MS = 200
 
@@ -51,8 +51,11 @@ export function refetchOn<Input, Result, Message extends RefetchMessage> (
   const subscription = joinRoom(procedure, input, {
     since: options.since,
     onJoin (joined) {
-      if (!joined.recovered) {
-        const queries = findAll()
+      const queries = findAll()
+      if (joined.recovered) {
+        // No message will name a load that the outage has failed.
+        stale.mark(queries.filter(hasTemporaryError))
+      } else {
         const laterLoads = findLaterLoads?.(queries)
         stale.mark(queries.filter((query) => !laterLoads?.has(query)))
       }

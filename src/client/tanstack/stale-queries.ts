@@ -163,6 +163,11 @@ export class StaleQueries {
   }
 }
 
+/** True if the last fetch has failed, and another one may succeed without any change. */
+export function hasTemporaryError (query: CachedQuery): boolean {
+  return query.state.status === 'error' && !isRejected(query)
+}
+
 /** A 4xx reply is an answer, which only the next change can replace. */
 function isRejected ({ state }: CachedQuery): boolean {
   const statusCode = state.error?.statusCode ?? 500

@@ -98,6 +98,21 @@ for (const [version, tanstack] of TANSTACK_VERSIONS) {
     t.strictSame([page.joins, page.row.data, page.store.reads], [[false, true], 1, [0, 1, 0]])
   })
 
+  void t.test(`${version}: with history, a reconnect repeats a load that it has cut`, async (t) => {
+    const page = await showRow(t, true)
+    page.store.afterRead = () => { throw statusError(404) }
+    const missing = page.showRow(1)
+    await until(() => missing.observer.getCurrentResult().isError)
+    const release = page.store.holdReads()
+    const row = page.showRow(2)
+    await until(() => page.store.reads.length === 3)
+    page.cut()
+    await until(() => page.joins.length === 2)
+    release()
+    await page.settle()
+    t.strictSame([page.joins, row.data, page.store.reads], [[false, true], 0, [0, 1, 2, 2]])
+  })
+
   void t.test(`${version}: with since, rendered data is kept unless it has changed`, async (t) => {
     const page = await setUp(t, tanstack, { isKept: true })
     const since = await page.app.websock.broadcast(KEPT, { refetch: [] })
