@@ -1,4 +1,5 @@
 import { mock } from 'node:test'
+import { callbackify } from 'node:util'
 import t, { type Test } from 'tap'
 import { isReactive, isRef, markRaw, reactive, ref, toRaw } from 'vue'
 import { WebSocket } from 'ws'
@@ -143,4 +144,11 @@ void t.test('a frozen api, and an object that inherits from it, still work', asy
   Object.freeze(api)
   t.strictSame([derived.notes, Object.hasOwn(api, 'notes')], ['replaced', false])
   t.equal(await api.notes.find('a'), 'real a')
+})
+
+void t.test('a procedure has the own properties that helpers expect of a function', async (t) => {
+  const { api } = await start(t)
+  const find = callbackify<string, string>(api.notes.find)
+  t.equal(await new Promise((resolve) => { find('a', (_error, text) => resolve(text)) }), 'real a')
+  t.equal(await Object.freeze(api.notes).name('a'), 'real a')
 })
