@@ -24,12 +24,12 @@ export function findPathLength (key: readonly unknown[]): number | undefined {
 
 /**
  * Replaces sets, maps and bigints, because TanStack Query hashes a key as JSON. A value that
- * contains none is returned as it is.
+ * contains none is returned as it is. So is one with a `toJSON`, which some apps give to bigints.
  */
 function toHashable (value: unknown, results: Map<object, unknown>): unknown {
+  if (typeof (value as { toJSON?: unknown } | undefined)?.toJSON === 'function') return value
   if (typeof value === 'bigint') return { $bigint: String(value) }
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value
-  if (typeof (value as { toJSON?: unknown }).toJSON === 'function') return value
   if (!results.has(value)) {
     // A cycle ends at this entry. The call reports it.
     results.set(value, value)

@@ -4,6 +4,7 @@ import t from 'tap'
 import { infiniteQueryOf, queryOf } from '../../../src/client/index.ts'
 import { createCaller } from '../../../src/index.ts'
 import { until } from '../../helpers/until.ts'
+import { replace } from '../simulation.ts'
 import { setUp, TANSTACK_VERSIONS } from './helpers.ts'
 
 void t.test('inputs that differ in a set, a map or a bigint have different hashes', async (t) => {
@@ -77,4 +78,13 @@ void t.test('a server prefetches through a caller, under the keys of the client'
   t.strictSame([page.showRow(1).data, list.values(), page.store.reads], [6, [5], [1, 0]])
   await list.observer.fetchNextPage()
   t.strictSame(list.values(), [5, 6])
+})
+
+void t.test('a bigint with a toJSON method stays in the key', async (t) => {
+  const { api } = await setUp(t)
+  replace(t, BigInt.prototype, 'toJSON', function (this: bigint) { return String(this) })
+  const queryClient = new QueryClient()
+  t.teardown(() => queryClient.clear())
+  queryClient.setQueryData(queryOf(api.rows.get, { id: 5n } as never).queryKey, 'cached')
+  t.equal(queryClient.getQueryData(['rows', 'get', { id: 5n }]), 'cached')
 })
