@@ -96,3 +96,23 @@ expectType<Released<string>>()(queryOf(api.tickets.get, JSON.parse('{}')))
 export function useAnyQuery<Input, Output> (query: QueryReference<Input, Output>, input: Input) {
   return useSuspenseQuery(queryOf(query, input))
 }
+
+// With overloads, these would lose their type parameters and the types of their parameters.
+declare function logged<Args extends unknown[], Result> (
+  run: (...args: Args) => Result
+): (...args: Args) => Result
+expectType<Released<string>>()(logged(queryOf)(api.tickets.get, { id: 1 }))
+
+export const queryOfTenant: typeof queryOf = (query, input) => {
+  const options = queryOf(query, input)
+  return { ...options, queryKey: ['tenant', ...options.queryKey] }
+}
+
+declare const byName: QueryReference<string, number>
+declare const byDay: QueryReference<Date, number>
+expectType<Released<number>>()(queryOf(byDay, new Date()))
+
+export function useSkippedValues (): void {
+  useQuery(queryOf(byName, id ? 'ann' : skipToken))
+  useQuery(queryOf(byDay, id ? new Date() : skipToken))
+}

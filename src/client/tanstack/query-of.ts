@@ -5,26 +5,18 @@ import { buildQueryKey } from './query-key.ts'
 
 /**
  * Returns the `queryKey` and `queryFn` of TanStack Query for a query. The key is the parts of the
- * path and then the input, so `['cards']` invalidates a whole group.
+ * path and then the input, so `['cards']` invalidates a whole group. With the `skipToken` of
+ * TanStack Query in place of the input, the query is disabled.
  *
  * @example
  * const { data } = useQuery({ ...queryOf(api.cards.search, { boardId, text }), enabled: !!text })
  */
-export function queryOf<Input, Output> (
-  query: QueryReference<Input, Output>, input: NoInfer<Input>
-): { queryKey: unknown[], queryFn: (context: { signal: AbortSignal }) => Promise<Output> }
-/** With the `skipToken` of TanStack Query in place of the input, the query is disabled. */
-export function queryOf<Input, Output, const Given> (
-  query: QueryReference<Input, Output>, input: Skippable<Input, Given>
+export function queryOf<Input, Output, Primitive = never, const Given = never> (
+  query: QueryReference<Input, Output>, input: Skippable<Input, Primitive, Given>
 ): {
   queryKey: unknown[]
-  queryFn: ((context: { signal: AbortSignal }) => Promise<Output>) | SkipToken<Given>
+  queryFn: ((context: { signal: AbortSignal }) => Promise<Output>) | SkipToken<Primitive, Given>
 }
-// Repeated, because `ReturnType`, `Parameters` and error messages use the last overload.
-/** Returns the `queryKey` and `queryFn` of TanStack Query for a query. */
-export function queryOf<Input, Output> (
-  query: QueryReference<Input, Output>, input: NoInfer<Input>
-): { queryKey: unknown[], queryFn: (context: { signal: AbortSignal }) => Promise<Output> }
 export function queryOf (
   query: QueryReference<unknown, unknown>, input: unknown
 ): { queryKey: unknown[], queryFn: symbol | ((context: { signal: AbortSignal }) => unknown) } {
@@ -36,11 +28,25 @@ export function queryOf (
   }
 }
 
-/** The type of `skipToken` if the argument can be it, which saves importing it. */
-type SkipToken<Given> = 0 extends 1 & Given ? never : Given extends symbol ? Given : never
+/**
+ * The input, or `skipToken`. An overload would be simpler, but a wrapper around `queryOf` would
+ * lose its type parameters.
+ *
+ * Only the first branch is ever taken. The others infer `Given`, the whole type of the argument,
+ * and `Primitive`, which is `symbol` if the argument can be one.
+ */
+type Skippable<Input, Primitive, Given> = [Primitive] extends [unknown]
+  ? NoInfer<Input | SkipToken<Primitive, Given>>
+  : [Given] extends [unknown]
+      ? Given
+      : { [Symbol.toPrimitive] (hint: string): string | number | Primitive }
 
-/** The first branch is never taken. It only infers `Given` as the whole type of the argument. */
-type Skippable<Input, Given> = [Given] extends [never] ? Given : NoInfer<Input | SkipToken<Given>>
+/**
+ * The type of `skipToken` if the argument can be it, which saves importing it. `Primitive` decides,
+ * because it is known also where `Given` is a type parameter of the caller.
+ */
+type SkipToken<Primitive, Given> = NoInfer<Primitive extends symbol ? SymbolIn<Given> : never>
+type SymbolIn<Given> = 0 extends 1 & Given ? never : Given extends symbol ? Given : never
 
 /** Returns the fields of the input that select the page after this one, or null after the last. */
 type NextPage<Input, Output> = (page: Output, pages: Output[]) => Partial<Input> | null | undefined
@@ -59,24 +65,20 @@ export interface InfiniteQueryOptions<Input, Output, Skip = never> {
 
 /**
  * Returns the options of `useInfiniteQuery` for a query. `input` is that of the first page, and
- * `next` returns the fields that change for the next one.
+ * `next` returns the fields that change for the next one. `skipToken` disables the query.
  *
  * @example
  * useInfiniteQuery(infiniteQueryOf(api.cards.list, { boardId }, ({ next }) => {
  *   return next ? { cursor: next } : null
  * }))
  */
-export function infiniteQueryOf<Input extends object | void, Output> (
+export function infiniteQueryOf<
+  Input extends object | void, Output, Primitive = never, const Given = never
+> (
   query: QueryReference<Input, Output>,
-  input: NoInfer<Input> & object,
+  input: Skippable<Input & object, Primitive, Given>,
   next: NoInfer<NextPage<Input, Output>>
-): InfiniteQueryOptions<Input, Output>
-/** With the `skipToken` of TanStack Query in place of the input, the query is disabled. */
-export function infiniteQueryOf<Input extends object | void, Output, const Given> (
-  query: QueryReference<Input, Output>,
-  input: Skippable<Input & object, Given>,
-  next: NoInfer<NextPage<Input, Output>>
-): InfiniteQueryOptions<Input, Output, SkipToken<Given>>
+): InfiniteQueryOptions<Input, Output, SkipToken<Primitive, Given>>
 export function infiniteQueryOf (
   query: QueryReference<object, unknown>, input: object | symbol, next: NextPage<object, unknown>
 ): InfiniteQueryOptions<object, unknown, symbol> {
