@@ -104,6 +104,22 @@ void t.test('a file is rejected with a codec that loses it', async (t) => {
   await t.rejects(api.save({ avatar: file }), { message: /^input\/avatar is a File/ })
 })
 
+void t.test('a form that a codec has turned into its fields is accepted', async (t) => {
+  const toFields = (_name: string, value: unknown): unknown =>
+    value instanceof FormData ? Object.fromEntries(value) : value
+  const codec = {
+    opcode: 'text',
+    encode: (message: unknown) => JSON.stringify(message, toFields),
+    decode: (text: string): unknown => JSON.parse(text)
+  }
+  const { api } = await serve(t, 'zod', {
+    save: procedure.mutation({ input: z.record(z.string(), z.string()), handler: echo })
+  }, { options: { codec }, clientOptions: { codec } })
+  const form = new FormData()
+  form.set('name', 'Ann')
+  t.strictSame(await api.save(form), { name: 'Ann' })
+})
+
 void t.test('marks of files that lead nowhere are ignored', async (t) => {
   const input = z.object({ name: z.string(), tags: z.array(z.any()) })
   const app = await serve(t, 'zod', { save: procedure.mutation({ input, handler: echo }) })

@@ -47,7 +47,7 @@ export function buildInputChecks (
 }
 
 function buildCheckInput (
-  schema: object, warnings: Warnings, { compilers }: EncodingOptions
+  schema: object, warnings: Warnings, { compilers, json }: EncodingOptions
 ): InputChecks['checkInput'] {
   if (!isAsyncValibot(schema)) checkValidator(forbidPromises(schema), compilers)
   const check = buildAsyncCheck(schema, compilers)
@@ -55,7 +55,7 @@ function buildCheckInput (
   const outline = schema instanceof TypeToken ? undefined : outlineOf(schema, compilers)
   return (frame) => {
     if (frame.$files !== undefined) {
-      const mismatch = checkFiles(frame, outline, warnings)
+      const mismatch = checkFiles(frame, outline, json, warnings)
       if (mismatch !== undefined) return mismatch
     }
     if (frame.$dates !== undefined && acceptsDates) {
@@ -68,11 +68,13 @@ function buildCheckInput (
 
 /** Rejects a file that the handler expects. Any other is harmless, like the form of a logout. */
 function checkFiles (
-  frame: InputFrame, outline: Outline | undefined, warnings: Warnings
+  frame: InputFrame, outline: Outline | undefined, isJson: boolean, warnings: Warnings
 ): Mismatch | undefined {
   // A codec may carry files, which then arrive as something other than a plain object.
   const files = findMarks(frame, frame.$files).filter(({ value }) => isPlainObject(value))
   const expected = outline && files.slice(0, MAX_CHECKED_FILES)
+    // A codec may also turn a form into its fields, so only an empty object is certainly a loss.
+    .filter(({ value }) => isJson || Object.keys(value as object).length === 0)
     .find((file) => declaresField(outline, frame.input, file.path))
   if (expected !== undefined) return mismatchAt(expected, FILE)
   if (files[0] !== undefined) warnings.warn('input', `input${pointerOf(files[0])}`, FILE)
