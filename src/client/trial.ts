@@ -4,3 +4,6 @@
  * `withPolling` sets it, possibly from the other one of the ESM and CommonJS builds.
  */
 export const TRIAL = Symbol.for('fastify-websock.trial')
+
+/** The key of a socket's optional method that is called before a connect timeout closes it. */
+export const ON_TIMEOUT = Symbol.for('fastify-websock.on-timeout')

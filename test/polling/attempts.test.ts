@@ -1,4 +1,5 @@
 // Which transport each attempt of `withPolling` uses, and what `connect` counts as a failure.
+import { once } from 'node:events'
 import t, { type Test } from 'tap'
 import { WebSocket } from 'ws'
 import type { WebSocketConstructor } from '../../src/client/index.ts'
@@ -59,10 +60,11 @@ void t.test('does not wait twice for a proxy that never answers the upgrade', as
   const proxy = await Proxy.start(t, (await startPolling(t)).port)
   proxy.upgrades = 'never answer'
   const Socket = withPolling(BrowserWebSocket)
-  new Socket(proxy.url).close()
-  await turns()
-  await dial(t, proxy.url, Socket).opened()
-  t.equal(attemptsAt(proxy).filter((each) => each === 'upgrade').length, 0)
+  const { client } = dial(t, proxy.url, Socket, { connectTimeoutMs: 20, giveUp: { attempts: 1 } })
+  await until(() => client.getSnapshot().status === 'closed')
+  const next = new Socket(proxy.url)
+  t.teardown(() => next.close())
+  t.equal(Socket.transport, 'polling')
 })
 
 for (const fault of ['lose the request', 'time out'] as const) {
@@ -121,4 +123,16 @@ void t.test('an attempt that is abandoned during a slow hook does not open', asy
   hook.open()
   await dial(t, url('/'), PollingWebSocket).opened()
   t.equal(app.websock.stats().routes['/']?.accepted, 1)
+})
+
+void t.test('leaves the methods of a socket alone, which may be spies', async (t) => {
+  const { url } = await startPolling(t)
+  const close = t.captureFn(WebSocket.prototype.close)
+  class SpiedWebSocket extends WebSocket {
+    override close = close
+  }
+  const socket = new (withPolling(SpiedWebSocket))(url('/')) as unknown as WebSocket
+  await once(socket, 'open')
+  t.equal(socket.close, close)
+  socket.close()
 })

@@ -1,9 +1,11 @@
 import { STABLE_CONNECTION_MS } from '../backoff.ts'
 import { ABNORMAL } from '../close-causes.ts'
+import { ON_TIMEOUT } from '../trial.ts'
 import type { WebSocketLike } from '../types.ts'
 import { readUpgradeStatus, type SocketErrorEvent } from '../upgrade-status.ts'
 
 export interface ObservableSocket extends WebSocketLike {
+  [ON_TIMEOUT]?: () => void
   addEventListener (type: string, listener: (event: SocketEvent) => void): void
 }
 
@@ -37,11 +39,7 @@ export function onOutcome (socket: ObservableSocket, report: (outcome: Outcome) 
   socket.addEventListener('close', handleEnd)
 
   // The events that follow a timeout of `connect` look like a rejection.
-  const close = socket.close.bind(socket)
-  socket.close = (...args) => {
-    if (openedAt === undefined) end('failed')
-    close(...args)
-  }
+  socket[ON_TIMEOUT] = () => end('failed')
 }
 
 function classify (event: SocketEvent, openedAt: number | undefined): Outcome {
