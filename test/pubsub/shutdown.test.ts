@@ -1,12 +1,13 @@
 import { once } from 'node:events'
-import { request } from 'node:http'
-import { connect as connectTcp } from 'node:net'
+import { createServer, request } from 'node:http'
+import { connect as connectTcp, type AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
+import type { FastifyInstance } from 'fastify'
 import t from 'tap'
 import websock, { createCaller, createProcedure, type Engine } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { connect } from '../helpers/client.ts'
-import { buildApp, listen, type ServerOptions, type Teardown } from '../helpers/server.ts'
+import { buildApp, type ServerOptions, type Teardown } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 import { LOG, startViewNode } from './live-views.ts'
 
@@ -18,8 +19,15 @@ const save = createProcedure().mutation({
   }
 })
 
+interface NodeOptions extends ServerOptions {
+  /** Runs before the plugin is registered. */
+  readonly prepare?: (app: FastifyInstance) => void
+  /** Starts the server with `app.server.listen()`, and not with `app.listen()`. */
+  readonly listensItself?: boolean
+}
+
 /** Starts a node whose `/save` waits for `release` in a hook that precedes the plugin. */
-async function start (t: Teardown, options: ServerOptions = {}) {
+async function start (t: Teardown, options: NodeOptions = {}) {
   const network = new MemoryNetwork({ log: true })
   const inner = network.createEngine()
   const events: string[] = []
@@ -39,6 +47,7 @@ async function start (t: Teardown, options: ServerOptions = {}) {
     events.push('request')
     await released.opened
   })
+  options.prepare?.(app)
   await app.register(websock, { engine, ...options.websock })
   app.get('/save', () => createCaller({ save }, { server: app }).save())
   app.get('/quick', async () => 'done')
@@ -51,13 +60,17 @@ async function start (t: Teardown, options: ServerOptions = {}) {
   })
   app.addHook('preClose', async () => { events.push('preClose') })
   app.addHook('onClose', async () => { events.push('onClose') })
-  const server = await listen(app)
+  await app.ready()
+  if (options.listensItself === true) await once(app.server.listen(0, '127.0.0.1'), 'listening')
+  else await app.listen({ host: '127.0.0.1', port: 0 })
+  const { port } = app.server.address() as AddressInfo
   const get = async (path: string): Promise<string> => {
-    const [response] = await once(request(server.http(path), { agent: false }).end(), 'response')
+    const sent = request({ host: '127.0.0.1', port, path, agent: false }).end()
+    const [response] = await once(sent, 'response')
     return text(response)
   }
   const reach = (event: string): Promise<void> => until(() => events.includes(event), event)
-  return { ...server, network, events, get, reach, release: released.open, drainEnded }
+  return { app, port, network, events, get, reach, release: released.open, drainEnded }
 }
 
 void t.test('a request that finishes during app.close() can broadcast and append', async (t) => {
@@ -75,9 +88,43 @@ void t.test('a request that finishes during app.close() can broadcast and append
   t.strictSame(events, ['request', 'preClose', 'engine stopped', 'onClose'])
 })
 
+const STARTS: Record<string, NodeOptions> = {
+  'after app.server.listen()': { listensItself: true },
+  'while an earlier onListen hook runs': {
+    prepare (app) { app.addHook('onListen', () => new Promise(() => {})) }
+  }
+}
+
+for (const [when, options] of Object.entries(STARTS)) {
+  void t.test(`the engine waits for a request that arrives ${when}`, async (t) => {
+    const { app, events, get, reach, release } = await start(t, options)
+    const response = get('/save')
+    await reach('request')
+    const closed = app.close()
+    await until(() => !app.server.listening)
+    release()
+    t.equal(await response, 'saved')
+    await closed
+    t.strictSame(events, ['request', 'preClose', 'engine stopped', 'onClose'])
+  })
+}
+
+void t.test('the engine stops before onClose if Fastify does not close the server', async (t) => {
+  const { app, events, get, reach, release } = await start(t, {
+    listensItself: true, fastify: { serverFactory: (handler) => createServer(handler) }
+  })
+  const response = get('/save')
+  await reach('request')
+  await app.close()
+  t.strictSame(events, ['request', 'engine stopped', 'preClose', 'onClose'])
+  release()
+  await response
+  app.server.close()
+})
+
 void t.test('the order is the same if the drain outlasts pluginTimeout', async (t) => {
   const node = await start(t, { fastify: { pluginTimeout: 1_000 } })
-  await connect(t, node.url('/slow-drain'))
+  await connect(t, `ws://127.0.0.1:${node.port}/slow-drain`)
   const response = node.get('/save')
   await node.reach('request')
   const closed = node.app.close()

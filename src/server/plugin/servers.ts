@@ -1,0 +1,27 @@
+import type { Server } from 'node:http'
+import type { FastifyInstance, FastifyServerOptions } from 'fastify'
+
+/**
+ * For `localhost`, Fastify starts one more server for each further address. It forwards their
+ * upgrades to the main server, but not their requests.
+ */
+export function findSecondaryServers (instance: FastifyInstance): readonly Server[] {
+  return readSymbol(instance, 'fastify.serverBindings') as Server[] | undefined ?? []
+}
+
+/**
+ * True if `app.close()` closes the main server however it was started. Fastify closes that of a
+ * `serverFactory` only after `app.listen()`.
+ */
+export function ownsServer (instance: FastifyInstance): boolean {
+  const options = readSymbol(instance, 'fastify.options') as FastifyServerOptions | undefined
+  return options !== undefined && options.serverFactory === undefined
+}
+
+function readSymbol (instance: object | null, name: string): unknown {
+  if (instance === null) return undefined
+  const key = Object.getOwnPropertySymbols(instance).find(({ description }) => description === name)
+  return key === undefined
+    ? readSymbol(Object.getPrototypeOf(instance) as object | null, name)
+    : Reflect.get(instance, key)
+}
