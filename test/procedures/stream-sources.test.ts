@@ -84,7 +84,16 @@ const READERS: Record<string, [(feed: Feed) => () => Promise<unknown>, outcome: 
     const messages = caller.feed()
     const next = messages.next()
     return async () => (await Promise.all([next, messages.return()])).map(({ done }) => done)
-  }, [true, true]]
+  }, [true, true]],
+  // `Readable.from` calls it when a `pipeline` loses its destination.
+  "a caller's throw": [({ caller }) => {
+    const messages = caller.feed()
+    const next = messages.next()
+    return async () => {
+      const thrown = messages.throw(new Error('gone')).catch((error: Error) => error.message)
+      return [(await next).done, await thrown]
+    }
+  }, [true, 'gone']]
 }
 
 for (const [reader, [begin, outcome]] of Object.entries(READERS)) {

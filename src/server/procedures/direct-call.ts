@@ -59,7 +59,7 @@ export class DirectCall extends CallScope implements CallSource {
   #stream: DirectStream | undefined
   /** Settles when a stream that has ended early is closed or abandoned. */
   #stopping: Promise<void> | undefined
-  /** Whether the reader of a stream has called `return`. */
+  /** Whether the reader of a stream has called `return`, or `throw` during a `next`. */
   #isLeft = false
 
   constructor (procedure: CompiledProcedure, owner: DirectCallOwner, options: DirectCallOptions) {
@@ -89,13 +89,22 @@ export class DirectCall extends CallScope implements CallSource {
   stream (input: unknown): AsyncIterableIterator<unknown> {
     const messages = this.#read(input)
     const finish = messages.return.bind(messages)
-    // A generator would queue `return` behind a pending `next`, which the signal must interrupt.
+    const fail = messages.throw.bind(messages)
+    // A generator would queue these behind a pending `next`, which the signal must interrupt.
     messages.return = (value) => {
-      this.#isLeft = true
-      this.end(new FST_WEBSOCK_CANCELLED())
+      this.#leave(new FST_WEBSOCK_CANCELLED())
       return finish(value)
     }
+    messages.throw = (error: unknown) => {
+      if (this.#stream?.isPulling === true) this.#leave(error ?? null)
+      return fail(error)
+    }
     return messages
+  }
+
+  #leave (reason: unknown): void {
+    this.#isLeft = true
+    this.end(reason)
   }
 
   async * #read (input: unknown): AsyncGenerator<unknown, void> {

@@ -32,6 +32,8 @@ export class DirectStream {
 
   /** Whether the source has ended by itself. */
   get isComplete (): boolean { return this.#source?.isComplete === true }
+  /** Whether a `next` is pending. */
+  get isPulling (): boolean { return this.#resolve !== undefined }
 
   /** Like the source's `next`, but it is also done when `stop` has given up on the source. */
   async next (): Promise<IteratorResult<unknown>> {
