@@ -283,6 +283,24 @@ void root.test('app.close() warns of losses that it cannot announce', async (t) 
   t.match(writer.logs.at(-1), { level: 40, msg: /lost publications were not announced/ })
 })
 
+test('app.close() warns of a broadcast that hangs until the engine stops', async (t, clock) => {
+  const inner = new MemoryNetwork().createEngine()
+  const stopped = gate()
+  const { app, websock, logs } = await startViewNode(t, {
+    ...inner,
+    publish: (topic, payload) =>
+      topic === 't:a' ? stopped.opened.then(reject) : inner.publish(topic, payload),
+    async stop () {
+      stopped.open()
+      await inner.stop()
+    }
+  })
+  await clock.runUntil(() => websock.ready())
+  websock.broadcast('a', { n: 1 })
+  await clock.runUntilSettled(app.close())
+  t.match(logs, [{ level: 40, msg: /lost publications were not announced/ }])
+})
+
 test('a malformed announcement is dropped with a warning', async (t, clock) => {
   const { network, reader, interrupted } = await start(t, clock)
   await reader.open('watch', 'a')
