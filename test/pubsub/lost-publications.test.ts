@@ -265,6 +265,18 @@ test('endJoins does not cleanly end a join that has missed a message', async (t,
   t.match(await stale.client.nextJson(), { $ended: 3, error: MISSED }, 'while it is postponed')
 })
 
+test('an endJoins that is retried after an outage ends the joins cleanly', async (t, clock) => {
+  const { writer, reader, link } = await start(t, clock)
+  const [complete, stale] = [await reader.open('watch', 'a'), await reader.open('watch', 'b')]
+  link.cut()
+  writer.websock.broadcast('b', { n: 1 })
+  for (const name of ['a', 'b']) await t.rejects(writer.websock.endJoins(name))
+  link.mend()
+  for (const name of ['a', 'b']) await clock.runUntilSettled(writer.websock.endJoins(name))
+  t.strictSame(await complete.client.nextJson(), { $ended: 1 })
+  t.match(await stale.client.nextJson(), { $ended: 1, error: MISSED })
+})
+
 void root.test('app.close() announces immediately, even after an overflow', async (t) => {
   const { writer, reader, interrupted } = await start(t)
   await reader.open('watch', 'a')

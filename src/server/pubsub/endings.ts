@@ -26,7 +26,7 @@ export interface EndingsOwner {
 /** The body of an `end` envelope. With a reason it is a revocation, and without one a clean end. */
 interface EndBody {
   readonly reason?: RevokeReason
-  /** The sender has lost a publication on this topic, and has not announced that yet. */
+  /** The sender has lost a message on this topic, and has not announced that yet. */
   readonly lost?: true
 }
 
