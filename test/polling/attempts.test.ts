@@ -85,6 +85,22 @@ for (const fault of ['lose the request', 'time out'] as const) {
   })
 }
 
+void t.test('a client that needs polling polls in every attempt after a 503', async (t) => {
+  const { app, port } = await startWithHook(t, async (number) => {
+    return number === 2 || number === 3 ? 503 : undefined
+  })
+  const proxy = await Proxy.start(t, port)
+  const { codes, opened } = dial(t, proxy.url, withPolling(WebSocket))
+  await opened()
+  codes.length = 0
+  proxy.seen.length = 0
+  for (const { ref } of app.websock.connections) ref.close(3000)
+  await until(() => codes.length > 0)
+  await opened()
+  t.strictSame(codes, [3000, 1006, 1006])
+  t.strictSame(attemptsAt(proxy), Array(3).fill(['upgrade', 'open /']).flat())
+})
+
 void t.test('the state has the HTTP status of a rejection over either transport', async (t) => {
   const { url } = await startWithHook(t, async () => 401)
   const Socket = withPolling(WebSocket)
