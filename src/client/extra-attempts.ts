@@ -3,7 +3,7 @@ import { startTimer, type Timer } from './environment.ts'
 import type { ConnectionEnd, LinkOptions } from './types.ts'
 
 /** Spreads the attempts of clients whose calls have a common cause, such as a timer. */
-const MAX_DELAY_MS = 1000
+export const MAX_DELAY_MS = 1000
 const MIN_INTERVAL_MS = 5000
 
 /**

@@ -46,6 +46,24 @@ for (const [kind, call] of Object.entries(CALLS)) {
   })
 }
 
+void t.test('a call during an attempt that then fails adds one attempt', async (t) => {
+  for (const isBack of [true, false]) {
+    await t.test(isBack ? 'the server is back' : 'it is not', async (t) => {
+      const sim = await simulateOutage(t)
+      const unsubscribe = sim.client.subscribe(({ status }) => {
+        if (status !== 'connecting') return
+        unsubscribe()
+        track(sim.client.request({}))
+      })
+      t.equal(await countAttempts(sim, BACKOFF_MS), 1)
+      sim.isReachable = isBack
+      t.equal(await countAttempts(sim, DELAY_MS), 1)
+      t.equal(sim.status, isBack ? 'open' : 'waiting')
+      t.equal(await countAttempts(sim, BACKOFF_MS - DELAY_MS - 1), 0)
+    })
+  }
+})
+
 void t.test('extra attempts are 5 s apart, and leave the backoff and giveUp alone', async (t) => {
   const failures: number[] = []
   const sim = await simulateOutage(t, { giveUp: ({ attempts }) => failures.push(attempts) < 0 })
