@@ -1,5 +1,6 @@
 import { buildCallCheck, toThrownMismatch, type Check } from './check.ts'
 import type { MessageCompilers } from './compilers.ts'
+import { withDeclaredSchema } from './declared-schema.ts'
 import { hasZodCallback } from './zod-callbacks.ts'
 import { buildZodRun, Thrown } from './zod-run.ts'
 
@@ -18,7 +19,7 @@ interface Pass {
 /**
  * Like `buildCallCheck`, for a schema that may be async although the route's validator is not.
  *
- * The validator gets a stand-in for the schema. If the schema returns a promise, the validator's
+ * The validator runs a stand-in for the schema. If the schema returns a promise, the validator's
  * verdict is void. It is called again when the promise has resolved, and the stand-in hands it that
  * outcome. So each refinement runs once, and the app's own compiler still words the errors.
  */
@@ -34,7 +35,7 @@ export function buildAsyncCheck (schema: object, compilers: MessageCompilers): C
     if (current !== undefined && outcome instanceof Promise) current.outcome = outcome
     return outcome
   })
-  const check = buildCallCheck(standIn, compilers)
+  const check = buildCallCheck(standIn, withDeclaredSchema(compilers, schema, standIn))
   const checkIn = (pass: Pass, value: unknown): unknown => {
     // A refinement may call the same procedure through `createCaller`.
     const outer = current

@@ -2,6 +2,7 @@ import { markCall } from '../../wire/files.ts'
 import { isPlainObject, messageOf } from '../foreign-value.ts'
 import { buildAsyncCheck, isAsyncValibot } from '../messages/async-check.ts'
 import { Mismatch } from '../messages/check.ts'
+import { withDeclaredSchema } from '../messages/declared-schema.ts'
 import { TypeToken } from '../messages/typed.ts'
 import { forbidPromises } from '../messages/zod-callbacks.ts'
 import type { CompiledProcedure, InputFrame } from './compiled.ts'
@@ -49,7 +50,10 @@ export function buildInputChecks (
 function buildCheckInput (
   schema: object, warnings: Warnings, { compilers, json }: EncodingOptions
 ): InputChecks['checkInput'] {
-  if (!isAsyncValibot(schema)) checkValidator(forbidPromises(schema), compilers)
+  if (!isAsyncValibot(schema)) {
+    const copy = forbidPromises(schema)
+    checkValidator(copy, withDeclaredSchema(compilers, schema, copy))
+  }
   const check = buildAsyncCheck(schema, compilers)
   const acceptsDates = !isJsonSchema(schema)
   const outline = schema instanceof TypeToken ? undefined : outlineOf(schema, compilers)

@@ -2,6 +2,7 @@ import { FST_WEBSOCK_ASYNC } from '../errors.ts'
 import { isAsyncValibot } from '../messages/async-check.ts'
 import { buildCallCheck, Mismatch, rejectPromise, type Check } from '../messages/check.ts'
 import type { MessageCompilers } from '../messages/compilers.ts'
+import { withDeclaredSchema } from '../messages/declared-schema.ts'
 import { buildStandardCheck, buildStrip, isStandardSchema } from '../messages/strip.ts'
 import { forbidPromises } from '../messages/zod-callbacks.ts'
 import { buildZodEncode, hasZodCodec, isZodSchema } from '../messages/zod.ts'
@@ -16,11 +17,12 @@ const ACCEPTED = Symbol('accepted')
 
 /** Compiles an `output`, a `message` or the schema of an error. `part` says which. */
 export function buildOutputStrip (
-  part: string, declared: object, compilers: MessageCompilers, warnings: Warnings
+  part: string, declared: object, ofRoute: MessageCompilers, warnings: Warnings
 ): Strip {
-  if (isJsonSchema(declared)) return buildStrip(declared, compilers)
+  if (isJsonSchema(declared)) return buildStrip(declared, ofRoute)
   if (isAsyncValibot(declared)) return () => { throw new FST_WEBSOCK_ASYNC('the schema') }
   const schema = forbidPromises(declared)
+  const compilers = withDeclaredSchema(ofRoute, declared, schema)
   checkValidator(schema, compilers)
   if (hasZodCodec(schema)) return buildZodEncode(schema)
 

@@ -1,0 +1,38 @@
+import t from 'tap'
+import { z } from 'zod'
+import { COMPILERS, outcomeOf, serve, type Compiler } from './libraries.ts'
+import { procedure } from './server.ts'
+
+// A procedure parses with a copy of a zod schema that has callbacks. An app must not notice that.
+
+const echo = (input: unknown): unknown => input
+
+void t.test('a validator compiler gets the schema that was declared', async (t) => {
+  const name = z.string().refine((text) => text === 'slow' ? Promise.resolve(true) : text !== '')
+  const schema = z.object({ name })
+  const { run } = schema._zod
+  const validators = new Map([[schema, COMPILERS.zod({ schema })]])
+  const lookUp: Compiler = (route) => validators.get(route.schema) ?? COMPILERS.zod(route)
+  const compiled = new Set<unknown>()
+  const { api } = await serve(t, (route) => {
+    if ('_zod' in route.schema) compiled.add(route.schema)
+    return lookUp(route)
+  }, {
+    input: procedure.query({ input: schema, handler: echo }),
+    both: procedure.query({ input: schema, output: schema, handler: (input) => input })
+  })
+
+  t.strictSame([...compiled].map((each) => each === schema), [true])
+  t.strictSame(await api.both({ name: 'ada', admin: true }), { name: 'ada' })
+  t.strictSame(await api.input({ name: 'slow' }), { name: 'slow' })
+  t.equal((await outcomeOf(api.input({ name: '' }))).statusCode, 400)
+  t.equal(schema._zod.run, run, 'the schema is left as it was')
+})
+
+void t.test('a refinement may parse with its own schema', async (t) => {
+  const input: z.ZodType<number> =
+    z.number().refine((n) => n === 0 || (n > 0 && input.safeParse(n - 2).success))
+  const { api } = await serve(t, 'zod', { even: procedure.query({ input, handler: echo }) })
+  t.equal(await api.even(4), 4)
+  t.equal((await outcomeOf(api.even(3))).statusCode, 400)
+})
