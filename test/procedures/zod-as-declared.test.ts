@@ -36,3 +36,17 @@ void t.test('a refinement may parse with its own schema', async (t) => {
   t.equal(await api.even(4), 4)
   t.equal((await outcomeOf(api.even(3))).statusCode, 400)
 })
+
+void t.test('the getter of a field may need what the app loads after its start', async (t) => {
+  const loaded: { plans?: { names: string[] } } = {}
+  const buildInput = (): z.ZodObject =>
+    z.object({ get plan () { return z.enum(loaded.plans!.names) } })
+  const { api } = await serve(t, 'zod', {
+    root: procedure.query({ input: buildInput(), handler: echo }),
+    nested: procedure.query({ input: z.array(buildInput()).refine(Boolean), handler: echo })
+  })
+  loaded.plans = { names: ['free'] }
+  t.strictSame(await api.root({ plan: 'free' }), { plan: 'free' })
+  t.strictSame(await api.nested([{ plan: 'free' }]), [{ plan: 'free' }])
+  t.equal((await outcomeOf(api.root({ plan: 'gold' }))).statusCode, 400)
+})

@@ -1,7 +1,7 @@
 import { buildCallCheck, toThrownMismatch, type Check } from './check.ts'
 import type { MessageCompilers } from './compilers.ts'
 import { withDeclaredSchema } from './declared-schema.ts'
-import { hasZodCallback } from './zod-callbacks.ts'
+import { needsCopy } from './zod-callbacks.ts'
 import { buildZodRun, Thrown } from './zod-run.ts'
 
 /** The function with which zod or valibot parses a value. Its outcome is the library's own. */
@@ -70,7 +70,7 @@ function findIntercept (schema: object): Intercept | undefined {
   if (isAsyncValibot(schema)) {
     return (wrap) => ({ ...schema, '~run': wrap(schema['~run'].bind(schema)) })
   }
-  if (!hasZodCallback(schema)) return undefined
+  if (!needsCopy(schema)) return undefined
   return (wrap) => {
     const { def, constr: Schema } = schema._zod
     const standIn = new Schema(def)

@@ -1,7 +1,7 @@
 import { getOrAdd } from '../maps.ts'
 import { rejectPromise } from './check.ts'
 import {
-  checksOf, contains, isZodSchema, mapDefinition, type ZodCheck, type ZodDefinition, type ZodSchema
+  checksOf, contains, mapDefinition, type ZodCheck, type ZodDefinition, type ZodSchema
 } from './zod.ts'
 
 /*
@@ -18,8 +18,23 @@ type Wrap = (callback: Callback) => Callback
 
 const CALLBACK_KEYS = ['fn', 'transform', 'reverseTransform']
 
-/** True for a zod schema that contains a refinement or a transform. */
-export function hasZodCallback (schema: unknown): schema is ZodSchema {
+/**
+ * True for a zod schema that contains a refinement or a transform, and that can be copied.
+ *
+ * Compatibility (0.6.0): the getter of a field may throw until the app has started. Such a schema
+ * is used as it is. If the getter still throws in a call, that call reports the error.
+ */
+export function needsCopy (schema: unknown): schema is ZodSchema {
+  try {
+    // Calls every getter.
+    contains(schema, () => false)
+  } catch {
+    return false
+  }
+  return hasZodCallback(schema)
+}
+
+function hasZodCallback (schema: unknown): boolean {
   return contains(schema, (def) =>
     def.type === 'custom' || def.transform !== undefined || checksOf(def).some(isCustom))
 }
@@ -36,7 +51,7 @@ export function forbidPromises (schema: object): object {
   const copies = new Map<ZodSchema, ZodSchema>()
   const copy = (each: ZodSchema): ZodSchema => getOrAdd(copies, each, () =>
     mayReturnPromise(each) ? copyWithCallbacks(each, copy, forbidPromise) : each)
-  return isZodSchema(schema) ? copy(schema) : schema
+  return needsCopy(schema) ? copy(schema) : schema
 }
 
 function forbidPromise (callback: Callback): Callback {

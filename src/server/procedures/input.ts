@@ -56,9 +56,9 @@ function buildCheckInput (
   }
   const check = buildAsyncCheck(schema, compilers)
   const acceptsDates = !isJsonSchema(schema)
-  const outline = schema instanceof TypeToken ? undefined : outlineOf(schema, compilers)
   return (frame) => {
     if (frame.$files !== undefined) {
+      const outline = schema instanceof TypeToken ? undefined : outlineOf(schema, compilers)
       const mismatch = checkFiles(frame, outline, json, warnings)
       if (mismatch !== undefined) return mismatch
     }
