@@ -50,3 +50,20 @@ void t.test('the getter of a field may need what the app loads after its start',
   t.strictSame(await api.nested([{ plan: 'free' }]), [{ plan: 'free' }])
   t.equal((await outcomeOf(api.root({ plan: 'gold' }))).statusCode, 400)
 })
+
+void t.test('the functions of the fields run in the order of the fields', async (t) => {
+  const order: string[] = []
+  const note = (field: string): string => { order.push(field); return field }
+  const input = z.object({
+    a: z.string().default(() => note('a')),
+    b: z.string().prefault(() => note('b')),
+    c: z.string().catch(() => note('c')),
+    d: z.array(z.string().overwrite(note)),
+    e: z.string().refine(note),
+    f: z.string().default(() => note('f'))
+  })
+  const { api } = await serve(t, 'zod', { save: procedure.mutation({ input, handler: echo }) })
+  order.length = 0
+  await api.save({ c: 1, d: ['d'], e: 'e' })
+  t.strictSame(order, ['a', 'b', 'c', 'd', 'e', 'f'])
+})

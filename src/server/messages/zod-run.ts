@@ -1,7 +1,7 @@
 import { ignoreRejection } from '../foreign-value.ts'
 import { getOrAdd } from '../maps.ts'
 import { copyWithCallbacks, mayReturnPromise, type Callback } from './zod-callbacks.ts'
-import { checksOf, withRun, type ZodPayload, type ZodSchema } from './zod.ts'
+import { checksOf, contains, isOverwrite, withRun, type ZodPayload, type ZodSchema } from './zod.ts'
 
 type Run = ZodSchema['_zod']['run']
 type Fields = Readonly<Record<string, unknown>>
@@ -73,7 +73,10 @@ function handlePromise (callback: Callback): Callback {
 function buildObjectParse (schema: ZodSchema, copyChild: (child: ZodSchema) => ZodSchema): Run {
   const { def, constr: Schema } = schema._zod
   const shape = def.shape as Readonly<Record<string, ZodSchema>>
-  const early = Object.entries(shape).filter(([, field]) => mayReturnPromise(field))
+  const fields = Object.entries(shape)
+  const last = fields.findLastIndex(([, field]) => mayReturnPromise(field))
+  const early = fields.slice(0, last + 1)
+    .filter(([, field]) => mayReturnPromise(field) || mayHaveEffects(field))
   const runs = early.map(([key, field]) => ({ key, run: copyChild(field)._zod.run }))
 
   let current = NO_OUTCOMES
@@ -102,6 +105,12 @@ function buildObjectParse (schema: ZodSchema, copyChild: (child: ZodSchema) => Z
     const waiting = Promise.all(outcomes.map(async (outcome) => outcome))
     return waiting.then((settled) => finish(payload, context, settled)) as never
   }
+}
+
+/** True if a field may call a function of the app, which must keep its place among the others. */
+function mayHaveEffects (field: ZodSchema): boolean {
+  return contains(field, (def) =>
+    ['default', 'prefault', 'catch'].includes(def.type) || checksOf(def).some(isOverwrite))
 }
 
 const NO_OUTCOMES: readonly ZodPayload[] = []

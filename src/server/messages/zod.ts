@@ -145,7 +145,7 @@ export function checksOf ({ checks = [] }: ZodDefinition): readonly ZodCheck[] {
 }
 
 /** zod stores a transform that keeps the type, such as `overwrite` or `trim`, as a check. */
-function isOverwrite (check: ZodCheck): boolean {
+export function isOverwrite (check: ZodCheck): boolean {
   return check._zod.def.check === 'overwrite'
 }
 
