@@ -67,3 +67,26 @@ void t.test('the functions of the fields run in the order of the fields', async 
   await api.save({ c: 1, d: ['d'], e: 'e' })
   t.strictSame(order, ['a', 'b', 'c', 'd', 'e', 'f'])
 })
+
+void t.test('a throw ends a synchronous parse, also in a union and in a key', async (t) => {
+  const catching: Compiler = ({ schema }) => (data) => {
+    try {
+      return { value: schema.parse(data) }
+    } catch (error) {
+      return { error }
+    }
+  }
+  const seen: string[] = []
+  const banned = z.string().refine(() => { throw new Error('is banned') })
+  const later = z.string().refine((text) => seen.push(text))
+  const { api } = await serve(t, catching, {
+    union: procedure.query({ input: z.union([banned, z.string()]), handler: echo }),
+    key: procedure.query({ input: z.record(banned, z.string()), handler: echo }),
+    fields: procedure.query({ input: z.object({ banned, later }), handler: echo })
+  })
+  const inputs = { union: 'a', key: { a: 'a' }, fields: { banned: 'a', later: 'b' } }
+  for (const [name, input] of Object.entries(inputs)) {
+    t.match(await outcomeOf(api[name](input)), { statusCode: 400, message: 'is banned' })
+  }
+  t.strictSame(seen, [])
+})

@@ -12,7 +12,7 @@ type Intercept = (wrap: (run: Run) => Run) => object
 
 /** One call of the route's validator. */
 interface Pass {
-  /** The promise of the schema. In a second pass, what it has resolved with, or a `Thrown`. */
+  /** The promise of the schema, or a `Thrown`. In a second pass, what it has settled with. */
   outcome?: unknown
 }
 
@@ -31,9 +31,15 @@ export function buildAsyncCheck (schema: object, compilers: MessageCompilers): C
   const standIn = intercept((run) => (input, context) => {
     if (current?.outcome instanceof Thrown) throw current.outcome.cause
     if (current?.outcome !== undefined) return current.outcome
-    const outcome = run(input, context)
-    if (current !== undefined && outcome instanceof Promise) current.outcome = outcome
-    return outcome
+    try {
+      const outcome = run(input, context)
+      if (current !== undefined && outcome instanceof Promise) current.outcome = outcome
+      return outcome
+    } catch (cause) {
+      // After a throw, zod's Standard Schema interface parses again.
+      if (current !== undefined) current.outcome = new Thrown('the schema has thrown', { cause })
+      throw cause
+    }
   })
   const check = buildCallCheck(standIn, withDeclaredSchema(compilers, schema, standIn))
   const checkIn = (pass: Pass, value: unknown): unknown => {

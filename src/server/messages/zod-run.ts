@@ -18,16 +18,26 @@ interface Context {
 /** The rejection that stands for a synchronous throw, which is its `cause`. */
 export class Thrown extends Error {}
 
+/** True during the first, synchronous part of a parse, until a callback returns a promise. */
+let isSynchronous = false
+
 /**
- * Builds a function that parses a payload once: synchronously, unless a callback returns a promise
- * or throws. Every promise that it creates is handled.
+ * Builds a function that parses a payload once: synchronously, unless a callback returns a promise.
+ * Every promise that it creates is handled.
  */
 export function buildZodRun (schema: ZodSchema): Run {
   const { run } = copyForAsync(schema, new Map())._zod
   return (payload, given: { readonly async?: boolean }) => {
     const sync = given.async === false ? given : { ...given, async: false }
     const context: Context = Object.assign({}, given, { async: true as const, sync })
-    return run(payload, context)
+    // A callback may start another parse through `createCaller`.
+    const outer = isSynchronous
+    isSynchronous = true
+    try {
+      return run(payload, context)
+    } finally {
+      isSynchronous = outer
+    }
   }
 }
 
@@ -52,16 +62,20 @@ function copyForAsync (schema: ZodSchema, copies: Map<ZodSchema, ZodSchema>): Zo
   })
 }
 
-/** Turns a throw into a rejection, because it would abandon the promises of earlier fields. */
+/** Turns a throw into a rejection if it could abandon the promises of earlier fields. */
 function handlePromise (callback: Callback): Callback {
   return (...args) => {
     let result: unknown
     try {
       result = callback(...args)
     } catch (error) {
+      if (isSynchronous) throw error
       result = Promise.reject(new Thrown('a callback has thrown', { cause: error }))
     }
-    if (result instanceof Promise) ignoreRejection(result)
+    if (result instanceof Promise) {
+      isSynchronous = false
+      ignoreRejection(result)
+    }
     return result
   }
 }
