@@ -157,6 +157,8 @@ const CLEAR_DATES: Record<string, string> = {
   '2030-01-31 12:00:00+00': NOON,
   '2030-01-31 12:00:00 +0000 UTC': NOON,
   '2030/01/31 12:00 UTC': NOON,
+  '2030-02T12:00Z': '2030-02-01T12:00:00.000Z',
+  '2030T13:00+01:00': '2030-01-01T12:00:00.000Z',
   '01/31/2030 12:00 GMT': NOON,
   'Thu, 31 Jan 2030 12:00:00 GMT': NOON,
   'Thu Jan 31 2030 13:00:00 GMT+0100 (Central European Standard Time)': NOON,

@@ -8,6 +8,8 @@ const MAX_LENGTH = 128
 const COMMON = /^\d{4}-\d\d-(?:[01]\d|2[0-8])T\d\d:\d\d:\d\d\.\d{3}Z$/
 /** ISO 8601 without a time, which JavaScript reads as UTC. */
 const DAY_ONLY = /^(\d{4}|[+-]\d{6})(?:-(\d\d)(?:-(\d\d))?)?$/
+/** ISO 8601 with a time, but without a day. */
+const WITHOUT_DAY = /^(\d{4}|[+-]\d{6})(?:-(\d\d))?T/
 const YEAR_FIRST = /^\s*(\d{4}|[+-]\d{6})[-/.](\d\d?)[-/.](\d\d?)(?!\d)/
 
 const MONTHS = ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', 'oct', 'nov', 'dec']
@@ -37,7 +39,7 @@ function readDay (text: string): Day | undefined {
   // The parser ignores what is in parentheses.
   const spelled = text.replace(/\(.*/s, '')
   if (!TIME_WITH_OFFSET.test(spelled) && !ZONE_NAME.test(spelled)) return undefined
-  const yearFirst = YEAR_FIRST.exec(spelled)
+  const yearFirst = YEAR_FIRST.exec(spelled) ?? WITHOUT_DAY.exec(spelled)
   if (yearFirst !== null) return toDay(yearFirst)
 
   const rest = spelled.replace(TIME_WITH_OFFSET, ' ').replace(ZONE_NAME, ' ').replace(TIME, ' ')
