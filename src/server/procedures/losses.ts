@@ -1,7 +1,7 @@
-import { isBoxedPrimitive, isDate, isPromise } from 'node:util/types'
+import { isBoxedPrimitive, isDate, isMap, isPromise } from 'node:util/types'
 import { FILE_TAGS } from '../../wire/files.ts'
 import { FST_WEBSOCK_UNSENDABLE } from '../errors.ts'
-import { isThenable, messageOf, toJson } from '../foreign-value.ts'
+import { isPlainObject, isThenable, messageOf, toJson } from '../foreign-value.ts'
 import type { WarningKind, Warnings } from './warnings.ts'
 
 type Fields = Record<string, unknown>
@@ -9,6 +9,8 @@ type Loss = readonly [kind: WarningKind, problem: string]
 
 /** As in `markDates`, which reports what is deeper. */
 const MAX_DEPTH = 1000
+/** Deeper values, and so cycles, are not compared with their stripped copy. */
+const MAX_COMPARED_DEPTH = 64
 /** Getters and `toJSON` may create new objects at each level, so a search needs a limit. */
 const MAX_SEARCHED_OBJECTS = 100_000
 
@@ -21,8 +23,8 @@ const GENERATOR: Loss = ['generator', 'is a generator, which never runs: use `pr
 /**
  * Warns of the values that a procedure sends, but that arrive as something else, such as `{}`.
  *
- * It adds no walk of its own: the encoders show it what is not plain data. It searches for the
- * field only when it logs a warning.
+ * The encoders show it what is not plain data. It searches for the field only when it logs a
+ * warning.
  */
 export class Losses {
   readonly #warnings: Warnings
@@ -44,6 +46,19 @@ export class Losses {
     if (this.#warnings.isLogged(kind) || this.#found?.has(kind) === true) return
     this.#found ??= new Map()
     this.#found.set(kind, { value, problem })
+  }
+
+  /** Observes what a lenient schema has turned into `{}`, which no encoder gets to see. */
+  observeEmptied (given: unknown, stripped: unknown): void {
+    if (isContainer(stripped)) findEmptied(given, stripped, this.observe, 0)
+  }
+
+  /** Observes the promises in a value that has failed to encode, perhaps because of one of them. */
+  observePromises (given: unknown): void {
+    findField(given, '', (value) => {
+      if (isPromise(value)) this.observe(value)
+      return false
+    })
   }
 
   /** Logs what has been observed while `sent` was encoded. `part` is its name, such as `output`. */
@@ -86,6 +101,31 @@ function findLoss (value: unknown, isJson: boolean): Loss | undefined {
   const isOpaque = tag === 'Error' || Object.keys(value as object).length === 0
   if (!isJson || !isOpaque || isBoxedPrimitive(value)) return undefined
   return ['lost', `is an instance of ${tag}, whose content JSON cannot hold: convert it first`]
+}
+
+/** Calls `onFound` for each class instance whose copy is `{}`. Returns false if it gives up. */
+function findEmptied (
+  given: unknown, copy: object, onFound: (value: object) => void, depth: number
+): boolean {
+  if (given === copy || !isContainer(given)) return true
+  if (depth > MAX_COMPARED_DEPTH) return false
+  if (Array.isArray(copy)) {
+    return !Array.isArray(given) || copy.every((item: unknown, index) =>
+      !isContainer(item) || findEmptied(given[index], item, onFound, depth + 1))
+  }
+  let isEmpty = true
+  for (const key in copy) {
+    isEmpty = false
+    const child = (copy as Fields)[key]
+    if (typeof child !== 'object' || child === null || child instanceof Date) continue
+    // By its descriptor, so that no getter runs a second time.
+    const original: unknown = Object.getOwnPropertyDescriptor(given, key)?.value
+    if (!findEmptied(original, child, onFound, depth + 1)) return false
+  }
+  if (!isEmpty || !isPlainObject(copy) || isPlainObject(given) || Array.isArray(given)) return true
+  // A transform may have converted an empty Map.
+  if (!isMap(given) || given.size > 0) onFound(given)
+  return true
 }
 
 /** Adds the field to the error of a codec, if the frame has a value that explains it. */
