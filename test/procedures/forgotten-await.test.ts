@@ -1,6 +1,8 @@
 import t from 'tap'
 import * as v from 'valibot'
 import { z } from 'zod'
+import { topic } from '../../src/index.ts'
+import { until } from '../helpers/until.ts'
 import { outcomeOf, serve, warningsOf } from './libraries.ts'
 import { procedure } from './server.ts'
 
@@ -59,4 +61,19 @@ void t.test('a promise that the schema strips or reads is not reported', async (
   })
   t.strictSame(await api.get(), { job: { id: 1 } })
   t.strictSame(logs, [])
+})
+
+void t.test('a promise or a file in a stored message is reported', async (t) => {
+  const feed = topic<object>('feed', { keep: { messages: 10, ms: 60_000 } })
+  const { api, logs } = await serve(t, 'zod', {
+    post: procedure.mutation({
+      async handler (_input, call) {
+        await call.append(feed, { author: failToLoad(), image: new Blob(['a']), error: Error('e') })
+      }
+    })
+  })
+  await api.post()
+  await until(() => logs.length === 2)
+  t.match(logs[0]?.msg, /: author \(Promise\), image \(Blob\)$/)
+  t.match(logs[1], { msg: REJECTED, err: { message: 'the database is down' } })
 })
