@@ -27,7 +27,13 @@ type MemberFilters<Group, Prefix extends string> = {
     : GroupFilter<Group[Name], `${Prefix}${Name}.`, `${Prefix}${Name}`>
 }[keyof Group & string]
 
-interface Filter<Path, Input> { readonly path: Path, readonly input?: Input }
+interface Filter<Path, Input> {
+  /** The path of a query or of a group. */
+  readonly path: Path
+  /** Leaves out the queries that have another string, number or boolean in the same place. */
+  readonly input?: Input
+}
+
 type InputIn<Filters> = Filters extends { readonly input?: infer Input } ? Input : never
 
 /**
