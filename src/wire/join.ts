@@ -8,7 +8,7 @@ export interface JoinFields {
   readonly recovered: boolean
   /** The position in the kept topic that the join follows. Empty when it follows none. */
   readonly position: string
-  /** Only in the reply to a call with `asksLimit`, and only if the route has no `rateLimit`. */
+  /** Only in the reply to a call with `asksLimit`, and only if the route accepts a burst. */
   readonly unlimited?: true
 }
 

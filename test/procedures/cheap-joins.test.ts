@@ -35,6 +35,14 @@ void t.test('a route with any rateLimit does not answer asksLimit', async (t) =>
   }
 })
 
+void t.test('a route on which a burst could fail calls does not answer asksLimit', async (t) => {
+  for (const options of [{ maxTasks: 50 }, { slowPeer: 'drop' }] as const) {
+    const { peer } = await start(t, { room }, { options })
+    peer.send({ $call: 'room', kind: 'join', ref: 1, asksLimit: true })
+    t.strictSame(await peer.next(), { $reply: 1, ...NO_TOPICS })
+  }
+})
+
 void t.test('leaving and joining again needs no hash, stack trace or timer', async (t) => {
   const reasons: Error[] = []
   const watch = procedure.join({
