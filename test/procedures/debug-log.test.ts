@@ -125,3 +125,30 @@ void t.test('`call.log` names the call, and level info has no other entry', asyn
     [['hello', 'order-7'], ['hello', '2'], ['hello', 'direct']])
   t.match(entries[0], { route: '/', websocket: String, reqId: String })
 })
+
+void t.test('the entry of a malformed call names the procedure and the mistake', async (t) => {
+  const { peer, entriesOf } = await startLogging(t)
+  peer.send({ $call: 'ecko', ref: 'misspelled', input: SECRET })
+  peer.send({ $call: 'room', ref: 'as a query' })
+  peer.send({ $call: 'x'.repeat(5000), ref: 'long' })
+  await peer.take(3)
+  const entry = { msg: FAILED, statusCode: 400, durationMs: Number }
+  t.match(entriesOf('misspelled'), [{ ...entry, procedure: 'ecko', reason: /names no procedure/ }])
+  t.match(entriesOf('as a query'), [{ ...entry, procedure: 'room', reason: /must be join/ }])
+  t.equal(entriesOf('long')[0]?.procedure, `${'x'.repeat(100)}…`)
+  t.notMatch(JSON.stringify(entriesOf('misspelled')), SECRET)
+})
+
+void t.test('a call whose handler never returns has its entry after the close', async (t) => {
+  const handler = (): Promise<void> => new Promise(() => {})
+  const hanging = { read: procedure.query({ handler }), write: procedure.mutation({ handler }) }
+  const options = { terminateTimeoutMs: 10 }
+  const { peer, logs } = await start(t, hanging, { level: 'debug', options })
+  peer.call('read', 'a')
+  peer.call('write', 'b')
+  peer.client.close()
+  await until(() => logs.some(({ msg }) => msg === 'websocket closed'))
+  const entries = logs.filter(({ msg }) => msg === 'a websocket call was aborted')
+  t.strictSame(entries.map(({ procedure, ref, unanswered }) => [procedure, ref, unanswered]),
+    [['read', 'a', true], ['write', 'b', true]])
+})
