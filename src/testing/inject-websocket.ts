@@ -21,9 +21,22 @@ export function injectWebSocket (
   app: Pick<FastifyInstance, 'server'> & { ready (): PromiseLike<unknown> },
   { headers = {} }: InjectWebSocketOptions = {}
 ): WebSocketConstructor {
+  let failedStart: { readonly error: unknown } | undefined
+
+  async function ready (): Promise<void> {
+    try {
+      await app.ready()
+    } catch (error) {
+      failedStart = { error }
+      throw error
+    }
+  }
+
   return class extends InjectedWebSocket {
     constructor (url: string | URL, protocols: string | string[] = []) {
-      super(app, url, { headers, subprotocols: [protocols].flat() })
+      // The client ignores the cause of an `error` event, but reports what a constructor throws.
+      if (failedStart !== undefined) throw failedStart.error
+      super({ server: app.server, ready }, url, { headers, subprotocols: [protocols].flat() })
     }
   }
 }

@@ -101,3 +101,15 @@ void t.test('a client that closes while it connects leaves no connection', async
   await until(() => app.websock.connections.size === 1)
   t.equal(requests.length, 2)
 })
+
+void t.test('a call rejects with the error of an app that cannot start', async (t) => {
+  const cause = new Error('no database')
+  const app = Fastify()
+  await app.register(websock)
+  void app.register(() => Promise.reject(cause))
+  const client = connect<any>('/ws', { WebSocket: injectWebSocket(app), firstWaitMs: 1 })
+  t.teardown(() => client.close())
+  const error = await (createApi(client) as any).echo(1).catch((error: unknown) => error)
+  t.equal(error.code, 'closed')
+  t.equal(error.cause, cause)
+})
