@@ -187,4 +187,5 @@ void t.test('the span of a procedure is the parent of the spans in its handler',
     const root = spans.find(({ trace, parent }) => trace === call.trace && parent === undefined)
     t.equal(root?.name, call.name, 'the root span is named after the procedure')
   }
+  t.strictSame(spans.filter(({ name }) => /^(guard|handleIn) /.test(name)), [])
 })
