@@ -25,9 +25,9 @@ function withoutAddedMembers (found, wanted) {
     return found.map((item, index) => withoutAddedMembers(item, wanted[index]))
   }
   if (!isPlainObject(found) || !isPlainObject(wanted)) return found
-  const mayGrow = Object.values(GROWING_TYPES).some((isOfType) => isOfType(wanted))
+  const mayGain = (name) => Object.values(GROWING_TYPES).some((allows) => allows(wanted, name))
   return Object.fromEntries(Object.entries(found)
-    .filter(([name]) => !mayGrow || Object.hasOwn(wanted, name))
+    .filter(([name]) => Object.hasOwn(wanted, name) || !mayGain(name))
     .map(([name, value]) => [name, withoutAddedMembers(value, wanted[name])]))
 }
 

@@ -2,9 +2,13 @@
 
 // What a later version may add without breaking a program. Released tests ignore it.
 
+/** The members that the client's state had in 0.6.0. Their absence is a result too. */
+const STATE_MEMBERS = ['status', 'attempt', 'until', 'code', 'reason', 'error']
+
 /**
- * The objects that may gain members, each recognized by what a test expects. A new member needs no
- * entry here. Records of counts, such as the statuses of a request, must still match exactly.
+ * The objects that may gain members, each recognized by what a test expects and by the name of the
+ * added member. A new member needs no entry here. Records of counts, such as the statuses of a
+ * request, must still match exactly.
  */
 const GROWING_TYPES = {
   WebsockStats: having('upgradesPending', 'routes'),
@@ -20,7 +24,7 @@ const GROWING_TYPES = {
   WatchedConnection: having('id', 'route', 'letters'),
   'a log entry': having('level', 'msg'),
   'a message of a diagnostics channel': having('id', 'route', 'server'),
-  ClientState: ({ status }) => ['connecting', 'open', 'waiting', 'closed'].includes(status),
+  ClientState: isAdditionToState,
   'JoinState, StreamState': having('status', 'value', 'error')
 }
 
@@ -34,6 +38,13 @@ const NEW_LOG_MESSAGES = {
 
 function having (...names) {
   return (expected) => names.every((name) => Object.hasOwn(expected, name))
+}
+
+/** An application's own data can have such a `status` too, but it then has other members. */
+function isAdditionToState (expected, added) {
+  return ['connecting', 'open', 'waiting', 'closed'].includes(expected.status) &&
+    Object.keys(expected).every((name) => STATE_MEMBERS.includes(name)) &&
+    !STATE_MEMBERS.includes(added)
 }
 
 module.exports = { GROWING_TYPES, NEW_LOG_MESSAGES }
