@@ -32,6 +32,7 @@ export class Ref<in Info = unknown> {
   /** The id of the connection. Store it, and get a ref back with `app.websock.ref(address)`. */
   readonly address: string
 
+  /** @internal */
   constructor (address: string, target: RefTarget) {
     this.address = address
     this.#target = target
