@@ -24,7 +24,11 @@ export function createShutdown (
     })
     delayOnCloseHooks(instance.server, stopped)
     // The hook must not wait for requests: a later hook, or `forceCloseConnections`, may end them.
-    return delayServerClose(instance, drained.then(() => requests.isIdle ? stopped : undefined))
+    return delayServerClose(instance, drained.then(async () => {
+      // Compatibility (0.6.0): a later hook may also close the broker's client.
+      if (!requests.isIdle) await plugin.topics.flushAll()
+      if (requests.isIdle) await stopped
+    }))
   }
 }
 

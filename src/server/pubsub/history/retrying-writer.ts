@@ -84,6 +84,8 @@ export class RetryingWriter implements Writer<OutgoingEntry> {
 
   flush (name: string): Promise<boolean> | undefined { return this.#queues.get(name)?.waitForAll() }
 
+  pendingTopics (): Iterable<string> { return this.#queues.keys() }
+
   /** Queues a message, unless one with its id is queued. Returns undefined if it is lost. */
   #enqueue ({ config, payload, dedupKey }: OutgoingEntry): PendingAppend | undefined {
     const existingQueue = this.#queues.get(config.name)
