@@ -54,6 +54,14 @@ const KEEPING_COMPILERS: Record<string, [Compiler, object]> = {
   'the same object': [
     ({ schema }) => (value) => v.is(schema, value) && { value }, v.object({ name: v.string() })
   ],
+  'the same object for a pipe': [
+    ({ schema }) => (value) => v.is(schema, value) && { value },
+    v.pipe(v.object({ name: v.string() }), v.description('A user'))
+  ],
+  'the same object for a transform': [
+    ({ schema }) => (value) => schema.safeParse(value).success === true && { value },
+    z.object({ name: z.string() }).transform((user) => user)
+  ],
   'a promise': [
     ({ schema }) => async (data) => ({ value: await schema.parseAsync(data) }),
     z.object({ name: z.string() })

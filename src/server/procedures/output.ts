@@ -5,7 +5,7 @@ import type { MessageCompilers } from '../messages/compilers.ts'
 import { withDeclaredSchema } from '../messages/declared-schema.ts'
 import { buildStandardCheck, buildStrip, isStandardSchema } from '../messages/strip.ts'
 import { forbidPromises } from '../messages/zod-callbacks.ts'
-import { buildZodEncode, hasZodCodec, isZodSchema } from '../messages/zod.ts'
+import { buildZodEncode, hasZodCodec, isZodSchema, type ZodSchema } from '../messages/zod.ts'
 import { checkValidator, isJsonSchema } from './schema-library.ts'
 import type { Warnings } from './warnings.ts'
 
@@ -48,8 +48,7 @@ function buildStrippingCheck (
   schema: object, compilers: MessageCompilers, parse: Check | undefined, onUnstripped: () => void
 ): Check {
   const validate = buildCallCheck(schema, compilers, () => ACCEPTED)
-  // A transform of the root may change the value in place, which must not happen twice.
-  const mayBeSame = isZodSchema(schema) ? schema._zod.def.type === 'pipe' : 'pipe' in schema
+  const mayBeSame = mayTransformInPlace(schema)
   return (value) => {
     const verdict = validate(value)
     // A validator that is async for the sake of inputs need not keep a schema from being sent.
@@ -63,6 +62,21 @@ function buildStrippingCheck (
     if (isObject && verdict === ACCEPTED) onUnstripped()
     return value
   }
+}
+
+/**
+ * A transform of the root may change the value in place, which must not happen twice. But after an
+ * object or an array schema, it only gets a copy.
+ */
+function mayTransformInPlace (schema: object): boolean {
+  if (!isZodSchema(schema)) return 'pipe' in schema && !isCopying(schema)
+  let { def } = schema._zod
+  while (def.type === 'pipe') def = (def.in as ZodSchema)._zod.def
+  return schema._zod.def.type === 'pipe' && !isCopying(def)
+}
+
+function isCopying (definition: object): boolean {
+  return 'type' in definition && (definition.type === 'object' || definition.type === 'array')
 }
 
 /** Compatibility (0.6.0): a value that the validator accepts is sent, whatever its schema says. */
