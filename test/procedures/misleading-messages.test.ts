@@ -25,6 +25,7 @@ void t.test('a forgotten z.object or Type.Object is named as the cause', async (
   const slips: Array<[Library, object]> = [
     ['zod', { input: { name: z.string() } }],
     ['zod', { output: { name: z.string() } }],
+    ['zod', { input: { items: z.array(z.string()) } }],
     ['typebox', { input: { name: Type.String() } }]
   ]
   for (const [library, schemas] of slips) {

@@ -11,9 +11,14 @@ const DATA_KEYWORDS = ['const', 'default', 'example', 'examples']
 /** True for `{ name: Type.String() }`. As a JSON Schema, it has no keyword and allows anything. */
 export function isBareShape (value: unknown, parents: readonly unknown[] = []): boolean {
   if (!isPlainObject(value) || parents.includes(value) || isSchema(value)) return false
-  const isField = (key: string): boolean => !hasSubschemas(key) && !DATA_KEYWORDS.includes(key)
-  return Object.keys(value).some(isField) && Object.values(value)
+  return Object.entries(value).some(isField) && Object.values(value)
     .every((child) => isSchema(child) || isBareShape(child, [...parents, value]))
+}
+
+/** A field may have the name of a keyword, as in `{ items: z.array(Item) }`. */
+function isField ([key, child]: [string, unknown]): boolean {
+  const isKeyword = hasSubschemas(key) || DATA_KEYWORDS.includes(key)
+  return !isKeyword || (isObject(child) && isLibrarySchema(child))
 }
 
 /** Returns a JSON Schema's own bare shape or the first one inside it, if there is one. */
