@@ -1,25 +1,37 @@
 import { markDates, type MarkTree, type WithDates } from './dates.ts'
 
-/** A call. `$files` marks the values that were a `File`, a `Blob` or a `FormData` when sent. */
+/** A call whose input has values that no frame carries. */
 export interface WithFiles {
+  /** Marks the values that were a `File`, a `Blob` or a `FormData` when sent. */
   $files?: MarkTree
+  /** Marks the first other value that became `{}` or null, such as a promise or `NaN`. */
+  $lost?: MarkTree
 }
 
 /** The tags, as in `[object File]`, of the values whose content no frame carries. */
 export const FILE_TAGS: readonly string[] = ['File', 'Blob', 'FormData']
 
 /**
- * Like `markDates`, and also adds `$files` if the input contains any. Only the server knows whether
- * the procedure needs such a value, so it decides whether the call fails.
+ * Like `markDates`, and also adds `$files` and `$lost` if the input needs them. Only the server
+ * knows whether the procedure needs such a value, so it decides whether the call fails.
  */
 export function markCall<Frame extends object> (
   frame: Frame, isJson: boolean
 ): Frame & WithDates & WithFiles {
-  let $files: MarkTree | undefined
-  const marked = markDates(frame, isJson, (_value, tag, path) => {
-    if (FILE_TAGS.includes(tag) && !path.includes('__proto__')) addMark($files ??= {}, path)
+  let marks: WithFiles | undefined
+  const marked = markDates(frame, isJson, (value, tag, path) => {
+    if (path[0] !== 'input' || path.includes('__proto__')) return
+    // Another codec may carry anything but a promise.
+    const isLost = tag === 'Promise' || (isJson && tag !== 'Object' && isEmpty(value))
+    if (FILE_TAGS.includes(tag)) addMark((marks ??= {}).$files ??= {}, path)
+    else if (isLost && !marks?.$lost) addMark((marks ??= {}).$lost = {}, path)
   })
-  return $files === undefined ? marked : { ...marked, $files }
+  return marks === undefined ? marked : { ...marked, ...marks }
+}
+
+/** True for a number, and for an object in which JSON finds nothing. */
+export function isEmpty (value: unknown): boolean {
+  return Object.keys(value as object).length === 0
 }
 
 function addMark (tree: MarkTree, [key = '', ...rest]: ReadonlyArray<string | number>): void {

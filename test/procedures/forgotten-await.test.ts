@@ -77,3 +77,17 @@ void t.test('a promise or a file in a stored message is reported', async (t) => 
   t.match(logs[0]?.msg, /: author \(Promise\), image \(Blob\)$/)
   t.match(logs[1], { msg: REJECTED, err: { message: 'the database is down' } })
 })
+
+void t.test('a promise or NaN in an input is reported once, and the call goes on', async (t) => {
+  const echo = (): object =>
+    procedure.query({ input: z.object({ tags: z.array(z.any()) }), handler: (input) => input })
+  const { api, caller, logs } = await serve(t, 'zod', { a: echo(), b: echo(), c: echo() })
+  class Tag {}
+  for (let round = 0; round < 2; round++) {
+    t.strictSame(await api.a({ tags: ['x', Promise.resolve('y')] }), { tags: ['x', {}] })
+    t.strictSame(await caller.b({ tags: [NaN, NaN] }), { tags: [null, null] })
+    t.strictSame(await api.c({ tags: [new Tag(), null, {}] }), { tags: [{}, null, {}] })
+  }
+  t.strictSame(warningsOf(logs), ['a input/tags/1', 'b input/tags/0'])
+  t.match(logs, [{ msg: /await it/ }, { msg: /NaN or Infinity/ }])
+})

@@ -26,14 +26,18 @@ interface Sample {
 const FILES = [() => new File(['a'], 'a.txt'), () => new Blob(['a']), () => new FormData()]
 /** What a client rejects, or marks for the server. */
 const INPUT_FAULTS = [...FILES, () => new Map([[1, 2]]), () => new Set([1]), () => new Date(NaN)]
-const OUTPUT_FAULTS = [
-  ...INPUT_FAULTS, () => Promise.resolve(1), () => () => {}, () => Symbol('s'), () => 1n, () => NaN,
-  () => -Infinity, () => new Error('e'), () => /a/, () => (function * () {})(), () => new WeakMap()
+/** What arrives as `{}` or null, with a warning. */
+const LOSSES = [
+  () => Promise.resolve(1), () => NaN, () => -Infinity, () => new Error('e'), () => /a/,
+  () => (function * () {})(), () => new WeakMap()
 ]
+const OUTPUT_FAULTS = [...INPUT_FAULTS, ...LOSSES, () => () => {}, () => Symbol('s'), () => 1n]
 
 class Sampler {
   /** The path of the value that cannot arrive, such as `/f1/0`. */
   faultPath: string | undefined
+  /** Whether that value must fail a call as its input. */
+  isRejected = false
   #keys = 0
 
   constructor (readonly random: Random, readonly faults: ReadonlyArray<() => unknown>) {}
@@ -69,7 +73,9 @@ class Sampler {
     if (choice === 5) return this.#nullable(path, depth)
     if (choice === 4 && this.faultPath === undefined) {
       this.faultPath = path
-      return leaf(pick(this.random, this.faults)(), Type.Any(), z.any(), v.any())
+      const create = pick(this.random, this.faults)
+      this.isRejected = INPUT_FAULTS.some((fault) => fault === create)
+      return leaf(create(), Type.Any(), z.any(), v.any())
     }
     if (choice === 3) {
       const date = new Date((this.random(2 ** 30) - 2 ** 29) * 99_991)
@@ -119,7 +125,8 @@ function draw (faults: ReadonlyArray<() => unknown>) {
   const random = randomFrom(FUZZ_SEED)
   return Array.from({ length: RUNS }, () => {
     const sampler = new Sampler(random, faults)
-    return { ...sampler.object('', 0), faultPath: sampler.faultPath }
+    const sample = sampler.object('', 0)
+    return { ...sample, faultPath: sampler.faultPath, isRejected: sampler.isRejected }
   })
 }
 
@@ -158,14 +165,14 @@ for (const name of ['typebox', 'zod', 'valibot', 'inferred'] as const) {
 
 for (const library of ['typebox', 'zod', 'valibot'] as const) {
   void t.test(`${library}: inputs arrive as typed, or a field is named`, async (t) => {
-    const samples = draw(INPUT_FAULTS)
+    const samples = draw([...INPUT_FAULTS, ...LOSSES])
     let received: unknown
     const procedures = samples.map(({ schemas }, index) => [`p${index}`, procedure.mutation({
       input: schemas[library], handler: (input) => { received = input }
     })])
     const { api, logs } = await serve(t, library, Object.fromEntries(procedures))
     const violations: unknown[] = []
-    for (const [index, { value, expected, faultPath }] of samples.entries()) {
+    for (const [index, { value, expected, faultPath, isRejected }] of samples.entries()) {
       received = undefined
       const outcome = await outcomeOf(api[`p${index}`](value))
       // A validator for JSON Schema keeps undeclared fields, and its dates are strings.
@@ -173,7 +180,7 @@ for (const library of ['typebox', 'zod', 'valibot'] as const) {
         ? JSON.parse(JSON.stringify(value))
         : expected.library
       violations.push(findViolation(received, wanted, faultPath, saidOf(outcome, logs)))
-      if (faultPath !== undefined && received !== undefined) violations.push(`p${index} has run`)
+      if (isRejected && received !== undefined) violations.push(`p${index} has run`)
     }
     t.strictSame(violations.filter(Boolean), [], `FUZZ_SEED=${FUZZ_SEED}`)
   })

@@ -13,6 +13,7 @@ export interface InputFrame {
   readonly input?: unknown
   readonly $dates?: unknown
   readonly $files?: unknown
+  readonly $lost?: unknown
 }
 
 /** Encodes the frames of one procedure. A value that violates its schema throws. */

@@ -1,4 +1,4 @@
-import { markCall } from '../../wire/files.ts'
+import { isEmpty, markCall } from '../../wire/files.ts'
 import { isPlainObject, messageOf } from '../foreign-value.ts'
 import { buildAsyncCheck, isAsyncValibot } from '../messages/async-check.ts'
 import { Mismatch } from '../messages/check.ts'
@@ -18,6 +18,9 @@ type InputChecks = Pick<CompiledProcedure, 'checkInput' | 'checkDirectInput'>
 const NO_DATE = 'must be a date that exists, with a time zone, such as 2030-01-31T12:00:00Z'
 const FILE = 'is a File, a Blob or a FormData, whose content a call cannot carry: upload files ' +
   'to an HTTP route, and pass the fields of a form as a plain object'
+const LOST_NUMBER = 'is NaN or Infinity, which arrives as null: convert it first'
+const LOST_OBJECT = 'is a promise or another object whose content a call cannot carry: await it, ' +
+  'or convert it first'
 
 /** Each file is looked up in the schema, and a client can mark as many values as it sends. */
 const MAX_CHECKED_FILES = 32
@@ -62,6 +65,7 @@ function buildCheckInput (
       const mismatch = checkFiles(frame, outline, json, warnings)
       if (mismatch !== undefined) return mismatch
     }
+    if (frame.$lost !== undefined) warnOfLoss(frame, warnings)
     if (frame.$dates !== undefined && acceptsDates) {
       const mismatch = reviveInputDates(frame)
       if (mismatch !== undefined) return mismatch
@@ -78,11 +82,21 @@ function checkFiles (
   const files = findMarks(frame, frame.$files).filter(({ value }) => isPlainObject(value))
   const expected = outline && files.slice(0, MAX_CHECKED_FILES)
     // A codec may also turn a form into its fields, so only an empty object is certainly a loss.
-    .filter(({ value }) => isJson || Object.keys(value as object).length === 0)
+    .filter(({ value }) => isJson || isEmpty(value))
     .find((file) => declaresField(outline, frame.input, file.path))
   if (expected !== undefined) return mismatchAt(expected, FILE)
   if (files[0] !== undefined) warnings.warn('input', `input${pointerOf(files[0])}`, FILE)
   return undefined
+}
+
+/** Compatibility (0.6.0): the call goes on, because its handler may not need the value. */
+function warnOfLoss (frame: InputFrame, warnings: Warnings): void {
+  if (warnings.isLogged('lost input')) return
+  const lost = findMarks(frame, frame.$lost)
+    .find(({ value }) => value === null || isPlainObject(value))
+  if (lost === undefined) return
+  const problem = lost.value === null ? LOST_NUMBER : LOST_OBJECT
+  warnings.warn('lost input', `input${pointerOf(lost)}`, problem)
 }
 
 /** Turns the marked strings into dates, in place. */

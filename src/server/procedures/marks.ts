@@ -2,7 +2,7 @@ import type { InputFrame } from './compiled.ts'
 
 type Fields = Record<string, unknown>
 
-/** A place in the input of a call that `$dates` or `$files` mentions. */
+/** A place in the input of a call that `$dates`, `$files` or `$lost` mentions. */
 export class Mark {
   readonly #holder: Fields
   readonly #key: string
