@@ -19,7 +19,10 @@ export class Mark {
 
   /** The keys that lead from the input to this place. */
   get path (): string[] {
-    return this.#parent === undefined ? [] : [...this.#parent.path, this.#key]
+    // The client chooses the depth, so each level adds to one array instead of copying it.
+    const path = this.#parent?.path
+    path?.push(this.#key)
+    return path ?? []
   }
 
   replace (value: unknown): void { this.#holder[this.#key] = value }
