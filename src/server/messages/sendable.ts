@@ -69,7 +69,8 @@ class CheckBuilder {
     // The serializer reads declared properties from any object, such as the `message` of an error.
     const observe = this.#observe
     const observeUnread: Observe | undefined = observe && ((value) => {
-      if (typeof value !== 'object' || isThenable(value)) observe(value)
+      const isRead = typeof value === 'object' && checks.some(([name]) => name in (value as object))
+      if (!isRead || isThenable(value)) observe(value)
     })
     return forObjects(observeUnread, compilePropertyChecks(checks, this.#checkLeaf))
   }
