@@ -76,6 +76,35 @@ for (const [title, [compiler, schema]] of Object.entries(KEEPING_COMPILERS)) {
   })
 }
 
+class Account {
+  name = 'Ada'
+  card = '4111 1111'
+  passwordHash = 'secret'
+  toJSON (): object { return { name: this.name, card: '****', isAdmin: true } }
+}
+const accepting: Compiler = ({ schema }) => (data) => schema.safeParse(data).success
+const AccountSchema = z.object({ name: z.string(), card: z.string() })
+
+void t.test('what toJSON masks stays masked if the validator returns a boolean', async (t) => {
+  const schema = z.object({ accounts: z.array(AccountSchema), at: z.date() })
+  const at = new Date(0)
+  const value = Object.freeze({ accounts: Object.freeze([new Account()]), at, internal: 1 })
+  const { received, logs } = await sendEverywhere(t, accepting, schema, value)
+  const accounts = [{ name: 'Ada', card: '****' }]
+  t.strictSame(received.slice(0, 4), Array(4).fill({ accounts, at }))
+  t.strictSame(received[4], { accounts, at: at.toISOString() })
+  t.strictSame(logs, [])
+})
+
+void t.test('a required field that toJSON omits stays hidden, with a warning', async (t) => {
+  const output = AccountSchema.extend({ passwordHash: z.string() })
+  const { api, logs } = await serve(t, accepting, {
+    me: procedure.query({ output, handler: () => new Account() })
+  })
+  t.strictSame(await api.me(), new Account().toJSON())
+  t.strictSame(warningsOf(logs), ['me output'])
+})
+
 void t.test('warns of a schema that cannot strip', async (t) => {
   const isUser = (value: any): boolean => typeof value?.name === 'string'
   const { api, logs } = await serve(t, ({ schema }) => schema, {

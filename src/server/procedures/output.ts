@@ -1,4 +1,5 @@
 import { FST_WEBSOCK_ASYNC } from '../errors.ts'
+import { isPlainObject, toJson } from '../foreign-value.ts'
 import { isAsyncValibot } from '../messages/async-check.ts'
 import { buildCallCheck, Mismatch, rejectPromise, type Check } from '../messages/check.ts'
 import type { MessageCompilers } from '../messages/compilers.ts'
@@ -17,7 +18,7 @@ const ACCEPTED = Symbol('accepted')
 
 /** Compiles an `output`, a `message` or the schema of an error. `part` says which. */
 export function buildOutputStrip (
-  part: string, declared: object, ofRoute: MessageCompilers, warnings: Warnings
+  part: string, declared: object, ofRoute: MessageCompilers, warnings: Warnings, isJson: boolean
 ): Strip {
   if (isJsonSchema(declared)) return buildStrip(declared, ofRoute)
   if (isAsyncValibot(declared)) return () => { throw new FST_WEBSOCK_ASYNC('the schema') }
@@ -29,7 +30,7 @@ export function buildOutputStrip (
   const parse = isStandardSchema(schema) ? buildStandardCheck(schema, 'the schema') : undefined
   const check = parse !== undefined && !compilers.hasCustomValidator
     ? parse
-    : buildStrippingCheck(schema, compilers, parse, () => {
+    : buildStrippingCheck(schema, compilers, parse, isJson, () => {
       warnings.warn('unstripped', part, 'strips nothing, because the validator compiler returns ' +
         'no stripped copy: make it return `{ value }`')
     })
@@ -45,7 +46,8 @@ export function buildOutputStrip (
  * A serializer would turn dates into strings, so here the schema's own `parse` strips instead.
  */
 function buildStrippingCheck (
-  schema: object, compilers: MessageCompilers, parse: Check | undefined, onUnstripped: () => void
+  schema: object, compilers: MessageCompilers, parse: Check | undefined, isJson: boolean,
+  onUnstripped: () => void
 ): Check {
   const validate = buildCallCheck(schema, compilers, () => ACCEPTED)
   const mayBeSame = mayTransformInPlace(schema)
@@ -57,9 +59,12 @@ function buildStrippingCheck (
     const isObject = typeof value === 'object' && value !== null
     if (verdict !== ACCEPTED && (verdict !== value || !isObject || mayBeSame)) return verdict
 
-    const parsed = parseIfPossible(parse, value)
+    let parsed = parseIfPossible(parse, value)
+    const shown = isJson ? applyToJson(value, parsed?.value) : value
+    const hasToJson = !Object.is(shown, value)
+    if (hasToJson) parsed = parseIfPossible(parse, shown)
     if (parsed !== undefined) return parsed.value
-    if (isObject && verdict === ACCEPTED) onUnstripped()
+    if (hasToJson || (isObject && verdict === ACCEPTED)) onUnstripped()
     return value
   }
 }
@@ -77,6 +82,25 @@ function mayTransformInPlace (schema: object): boolean {
 
 function isCopying (definition: object): boolean {
   return 'type' in definition && (definition.type === 'object' || definition.type === 'array')
+}
+
+/**
+ * Compatibility (0.6.0): the value itself was sent, so its `toJSON` could mask a declared field.
+ * Applies it wherever the schema has made a copy. Returns `given` if that changes nothing.
+ */
+function applyToJson (given: unknown, copy: unknown): unknown {
+  const isCopy = given !== copy && (isPlainObject(copy) || Array.isArray(copy))
+  if (!isCopy || typeof given !== 'object' || given === null) return given
+  const json = toJson(given)
+  if (typeof json !== 'object' || json === null) return json
+  const changed = Object.entries(copy).flatMap(([key, copied]): Array<[string, unknown]> => {
+    const child: unknown = Reflect.get(json, key)
+    const shown = applyToJson(child, copied)
+    return Object.is(shown, child) ? [] : [[key, shown]]
+  })
+  if (changed.length === 0) return json
+  const fields = Object.fromEntries(changed)
+  return Array.isArray(json) ? Object.assign([...json], fields) : { ...json, ...fields }
 }
 
 /** Compatibility (0.6.0): a value that the validator accepts is sent, whatever its schema says. */
