@@ -54,6 +54,21 @@ void t.test('rejects it if rewriteUrl finds the route by the method or by Accept
   t.equal((await preflight(http('/other'), 'x-forwarded-host')).status, 204)
 })
 
+void t.test('answers it if rewriteUrl needs a header that only the POST has', async (t) => {
+  const { http } = await startServer(t, async (app) => {
+    await app.register(cors)
+    app.get('/chat', polling)
+  }, {
+    fastify: {
+      rewriteUrl ({ method, headers, url = '/' }) {
+        return method === 'POST' ? `/${(headers['x-action'] as string).toLowerCase()}` : url
+      }
+    }
+  })
+  t.equal((await preflight(http('/'), 'x-action')).status, 204)
+  t.equal((await preflight(http('/'), 'x-action,x-forwarded-host')).status, 403)
+})
+
 void t.test('leaves other headers and other routes to the app', async (t) => {
   const { http } = await startWithCors(t, { maxAge: 600 })
   for (const [path, names] of [
