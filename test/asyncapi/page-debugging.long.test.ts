@@ -57,7 +57,7 @@ void t.test('lists and describes procedures, and its log follows', options, asyn
 
   await log.evaluate((list: any) => { list.scrollTop = 0 })
   await call(page, 'list')
-  t.equal(await log.evaluate((list: any) => list.scrollTop), 0, 'it stays where the user has scrolled')
+  t.equal(await log.evaluate((list: any) => list.scrollTop), 0, 'it stays where it is scrolled')
 })
 
 void t.test('logs in to the kanban route, and calls its procedures', options, async (t) => {
