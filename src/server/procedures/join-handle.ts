@@ -15,7 +15,7 @@ import { PreparedMessage } from '../transport/prepared-message.ts'
 import { broadcastTagOf } from './broadcast-tag.ts'
 import type { CallScope } from './call-scope.ts'
 import type { JoinMethods } from './context.ts'
-import { OwnCode } from './own-code.ts'
+import { OwnCode, type OwnCodeRunner } from './own-code.ts'
 import type { CallResources } from './resources.ts'
 import { FOLLOWERS, RESOLVED, type ProcedureSubscriber } from './subscriber.ts'
 import type { UpdatedJoin } from './topic-updates.ts'
@@ -32,8 +32,7 @@ const NOT_FOLLOWED: Followed = { recovered: false, position: '' }
 const MAX_IMMEDIATE_UPDATES = 16
 
 /** Implements what `call` has in addition in a join's handler. Created when that handler starts. */
-export class JoinHandle implements JoinMethods, UpdatedJoin {
-  readonly ownCode = new OwnCode()
+export class JoinHandle implements JoinMethods, OwnCodeRunner, UpdatedJoin {
   readonly #call: JoiningCall
   readonly #resources: CallResources
   readonly #subscriber: ProcedureSubscriber
@@ -42,6 +41,8 @@ export class JoinHandle implements JoinMethods, UpdatedJoin {
   #cursor: Cursor | undefined
   #followed = NOT_FOLLOWED
   #updateCount = 0
+  /** Exists only while that code runs, because a join can last for hours. */
+  #ownCode: OwnCode | undefined
 
   constructor (call: JoiningCall, resources: CallResources, since: string) {
     this.#call = call
@@ -73,6 +74,11 @@ export class JoinHandle implements JoinMethods, UpdatedJoin {
   /** Resolves when the stored messages of its kept topic are sent. Undefined without one. */
   flushHistory (): Promise<void> | undefined { return this.#cursor?.flush() }
 
+  runOwnCode (code: () => unknown): unknown {
+    this.#ownCode ??= new OwnCode(() => { this.#ownCode = undefined })
+    return this.#ownCode.run(code)
+  }
+
   encodeTopics (): OutgoingFrame | undefined {
     const { hasEnded, procedure, ref } = this.#call
     return hasEnded ? undefined : procedure.encoder.control({ $to: ref, topics: this.#tags })
@@ -95,7 +101,7 @@ export class JoinHandle implements JoinMethods, UpdatedJoin {
       throw new FST_WEBSOCK_INVALID_CALL('subscribe', 'with a `message` schema or a listener')
     }
     if (call.hasEnded) return RESOLVED
-    if (listener !== undefined) this.#resources.listeners.listen(call, name, listener, this.ownCode)
+    if (listener !== undefined) this.#resources.listeners.listen(call, name, listener, this)
     const isNew = this.#subscriber.subscriptions.find(call, name) === undefined
     const confirmed = this.#subscriber.subscribe(call, name)
     if (isNew && call.isAnswered) this.#updateTopics(name)
@@ -124,7 +130,7 @@ export class JoinHandle implements JoinMethods, UpdatedJoin {
     try {
       return call.procedure.encoder.message(call.ref, message)
     } catch (err) {
-      if (this.ownCode.isRunning) throw err
+      if (this.#ownCode?.isRunning === true) throw err
       const { connection } = this.#resources
       connection.telemetry.callbackFailed('call.send', err, connection, call.procedure.path)
       call.logThrottled('error', { err }, 'a message of `call.send` cannot be sent, and is skipped')

@@ -1,6 +1,11 @@
 import { randomUUID } from 'node:crypto'
 import { isThenable } from '../foreign-value.ts'
 
+/** A join, which runs its handler and its listeners through an `OwnCode`. */
+export interface OwnCodeRunner {
+  runOwnCode (code: () => unknown): unknown
+}
+
 /**
  * Runs the handler and the listeners of one join, and tells whether an exception would reach one of
  * them. Anywhere else, as in a timer, it would end the process or fail somebody else's call.
@@ -16,6 +21,12 @@ export class OwnCode {
   #pending = 0
   /** Awaits those promises. Each join has its own function, which a stack trace can identify. */
   #follow: ((running: PromiseLike<unknown>) => Promise<unknown>) | undefined
+  readonly #onIdle: () => void
+
+  /** `onIdle` is called whenever nothing is running any more. */
+  constructor (onIdle: () => void) {
+    this.#onIdle = onIdle
+  }
 
   run (code: () => unknown): unknown {
     this.#depth++
@@ -24,6 +35,7 @@ export class OwnCode {
       return isThenable(value) ? (this.#follow ??= this.#buildFollow())(value) : value
     } finally {
       this.#depth--
+      this.#checkIdle()
     }
   }
 
@@ -34,8 +46,13 @@ export class OwnCode {
         return await running
       } finally {
         this.#pending--
+        this.#checkIdle()
       }
     }
+  }
+
+  #checkIdle (): void {
+    if (this.#depth === 0 && this.#pending === 0) this.#onIdle()
   }
 
   /** True if the caller is called or awaited by code that `run` has started. */
