@@ -116,3 +116,9 @@ export function useSkippedValues (): void {
   useQuery(queryOf(byName, id ? 'ann' : skipToken))
   useQuery(queryOf(byDay, id ? new Date() : skipToken))
 }
+
+// Different arguments do not make a union of the results.
+export declare const loose: ReturnType<typeof queryOf<string, number>>
+export const literal = queryOf(byName, 'ann')
+declare const either: typeof loose | typeof literal
+expectType<Released<number>>()(either)

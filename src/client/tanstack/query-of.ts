@@ -13,10 +13,7 @@ import { buildQueryKey } from './query-key.ts'
  */
 export function queryOf<Input, Output, Primitive = never, const Given = never> (
   query: QueryReference<Input, Output>, input: Skippable<Input, Primitive, Given>
-): {
-  queryKey: unknown[]
-  queryFn: ((context: { signal: AbortSignal }) => Promise<Output>) | SkipToken<Primitive, Given>
-}
+): QueryOptions<Output, SkipToken<Primitive, Given>>
 export function queryOf (
   query: QueryReference<unknown, unknown>, input: unknown
 ): { queryKey: unknown[], queryFn: symbol | ((context: { signal: AbortSignal }) => unknown) } {
@@ -26,6 +23,12 @@ export function queryOf (
       ? input
       : recordLoads(query, ({ signal }) => query(input, { signal }))
   }
+}
+
+/** An alias, so that the calls of one query have one type, whatever their arguments. */
+type QueryOptions<Output, Skip> = {
+  queryKey: unknown[]
+  queryFn: ((context: { signal: AbortSignal }) => Promise<Output>) | Skip
 }
 
 /**
