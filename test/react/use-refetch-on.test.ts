@@ -49,14 +49,14 @@ for (const version of VERSIONS) {
     await hook.until(({ status }) => status === 'rejoining')
     await store.write(app, 0)
     network.reconnect()
-    await hook.until(({ row }) => row === 2)
+    await hook.until(({ status, row }) => status === 'live' && row === 2)
 
     await app.websock.revoke('session')
     const { error, rejoin } = await hook.until(({ status }) => status === 'failed')
     t.ok(error instanceof ReplyError)
     await store.write(app, 0)
     rejoin()
-    await hook.until(({ row }) => row === 3)
+    await hook.until(({ status, row }) => status === 'live' && row === 3)
     t.strictSame(hook.history(({ status }) => status), [
       'joining', 'live', 'rejoining', 'live', 'failed', 'joining', 'live'
     ])
