@@ -5,6 +5,12 @@ const { join } = require('node:path')
 const { Child } = require('./child')
 const { cpuShare } = require('./control')
 
+/**
+ * A server is idle while the others are measured. V8 would then shrink its heap and discard its
+ * code, and the next slice would measure the recovery.
+ */
+const NODE_FLAGS = ['--expose-gc', '--no-memory-reducer', '--no-flush-bytecode']
+
 const SERVER_CORE = 0
 const LOAD_CORE = 1
 const BENCH = join(__dirname, '..')
@@ -116,7 +122,7 @@ async function startServer ({
     ]
     return runtime === 'bun'
       ? new Child(BUN, parameters)
-      : new Child(process.execPath, ['--expose-gc', ...parameters])
+      : new Child(process.execPath, [...NODE_FLAGS, ...parameters])
   })
   if (relays) {
     for (const child of children) {
