@@ -27,7 +27,9 @@ export function queryOf (
 
 /** An alias, so that the calls of one query have one type, whatever their arguments. */
 type QueryOptions<Output, Skip> = {
+  /** The parts of the path, and then the input. */
   queryKey: unknown[]
+  /** Calls the query with the input. */
   queryFn: ((context: { signal: AbortSignal }) => Promise<Output>) | Skip
 }
 
