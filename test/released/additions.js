@@ -33,7 +33,7 @@ const GROWING_TYPES = {
  * because it expects an exact list of entries.
  */
 const NEW_LOG_MESSAGES = {
-  '0.7.0': [/the `info` schema has a transform/]
+  '0.7.0': [/the `info` schema has a transform/, /lost publications were not announced/]
 }
 
 function having (...names) {
