@@ -43,7 +43,9 @@ void t.test('a Redis that is loading its data is logged as an outage', { skip },
   t.equal(websock.stats().kept.lost, 0)
   t.equal(node.logs.length, 2)
   t.match(node.logs[0], {
-    level: 40, msg: 'the history is temporarily unavailable', err: { message: /LOADING/ }
+    level: 40,
+    msg: 'the history is temporarily unavailable',
+    err: { message: /^Redis cannot store or read the messages of kept topics yet: LOADING/ }
   })
   t.match(node.logs[1], { err: /maxmemory-policy/ }, 'the setup is checked afterwards')
 })
