@@ -247,13 +247,12 @@ test('a node that could not receive announcements reloads its joins', async (t, 
   t.equal(await clock.runUntil(() => interrupted().length > 0), 1_000)
 })
 
-test('endJoins does not cleanly end a join that has missed a message', async (t, clock) => {
+test('endJoins ends a join for good although it has missed a message', async (t, clock) => {
   const { writer, reader, lose } = await start(t, clock)
-  const [stale, complete] = [await reader.open('watch', 'a'), await reader.open('watch', 'b')]
+  const stale = await reader.open('watch', 'a')
   lose('a')
-  for (const name of ['a', 'b']) await clock.runUntilSettled(writer.websock.endJoins(name))
-  t.match(await stale.client.nextJson(), { $ended: 1, error: MISSED }, 'before the announcement')
-  t.strictSame(await complete.client.nextJson(), { $ended: 1 })
+  await clock.runUntilSettled(writer.websock.endJoins('a'))
+  t.strictSame(await stale.client.nextJson(), { $ended: 1 }, 'before the announcement')
 
   await stale.again()
   await clock.advance(1_000)
@@ -262,19 +261,17 @@ test('endJoins does not cleanly end a join that has missed a message', async (t,
   lose('a')
   await clock.advance(2_000)
   await reader.websock.endJoins('a')
-  t.match(await stale.client.nextJson(), { $ended: 3, error: MISSED }, 'while it is postponed')
+  t.strictSame(await stale.client.nextJson(), { $ended: 3 }, 'while its reload is postponed')
 })
 
 test('an endJoins that is retried after an outage ends the joins cleanly', async (t, clock) => {
   const { writer, reader, link } = await start(t, clock)
-  const [complete, stale] = [await reader.open('watch', 'a'), await reader.open('watch', 'b')]
+  const { client } = await reader.open('watch', 'a')
   link.cut()
-  writer.websock.broadcast('b', { n: 1 })
-  for (const name of ['a', 'b']) await t.rejects(writer.websock.endJoins(name))
+  await t.rejects(writer.websock.endJoins('a'))
   link.mend()
-  for (const name of ['a', 'b']) await clock.runUntilSettled(writer.websock.endJoins(name))
-  t.strictSame(await complete.client.nextJson(), { $ended: 1 })
-  t.match(await stale.client.nextJson(), { $ended: 1, error: MISSED })
+  await clock.runUntilSettled(writer.websock.endJoins('a'))
+  t.strictSame(await client.nextJson(), { $ended: 1 })
 })
 
 void root.test('app.close() announces immediately, even after an overflow', async (t) => {

@@ -12,22 +12,15 @@ export interface EndingsOwner {
   readonly sender: Sender
   readonly hasEngine: boolean
   readonly knowsNodes: boolean
-  readonly subscriptions: {
-    end (topic: string, reason: Error | undefined): void
-    interruptJoins (topic: string): boolean
-  }
-  readonly staleJoins: { has (topic: string): boolean }
+  readonly subscriptions: { end (topic: string, reason: Error | undefined): void }
   readonly kept: { flush (topic: KeptTopic): Promise<boolean> | undefined }
   readonly presenceTracker: { hasNodeWithoutEnd (): boolean }
-  hasUnannouncedLoss (topic: string): boolean
   engineReady (timeoutMs: number, isReady: () => boolean): Promise<boolean>
 }
 
 /** The body of an `end` envelope. With a reason it is a revocation, and without one a clean end. */
 interface EndBody {
   readonly reason?: RevokeReason
-  /** The sender has lost a message on this topic, and has not announced that yet. */
-  readonly lost?: true
 }
 
 type Outcome = 'confirmed' | 'unconfirmed' | 'unsupported'
@@ -70,17 +63,17 @@ export class Endings {
   }
 
   endJoins (topic: string | KeptTopic): Promise<void> {
-    if (typeof topic !== 'string') return this.#report('the end', topic.name, this.#endKept(topic))
-    const body: EndBody = this.#pubsub.hasUnannouncedLoss(topic) ? { lost: true } : {}
-    return this.#report('the end', topic, this.#endOnAllNodes(topic, body))
+    return typeof topic === 'string'
+      ? this.#report('the end', topic, this.#endOnAllNodes(topic, {}))
+      : this.#report('the end', topic.name, this.#endKept(topic))
   }
 
   /** Handles an `end` from another node. Returns false if its body is malformed. */
   receive (topic: string, body: unknown): boolean {
     if (!isRecord(body)) return false
-    const { reason, lost } = body
+    const { reason } = body
     if (reason !== undefined && !isRecord(reason)) return false
-    this.#endLocally(topic, reason && validFieldsOf(reason), lost === true)
+    this.#pubsub.subscriptions.end(topic, reason && toError(validFieldsOf(reason)))
     return true
   }
 
@@ -112,22 +105,14 @@ export class Endings {
 
   /** Acts on this node synchronously. Throws, and does nothing, if the body cannot be encoded. */
   #end (topic: string, body: EndBody): Promise<Outcome> {
-    const { sender } = this.#pubsub
+    const { sender, subscriptions } = this.#pubsub
     const encoded = sender.encode('end', body)
     // Sent first, because local subscribers run abort listeners, which may publish on the topic.
     const accepted = encoded && sender.sendConfirmed(channelOf(topic), encoded)
-    this.#endLocally(topic, body.reason, false)
+    subscriptions.end(topic, body.reason && toError(body.reason))
     if (accepted === undefined) return Promise.resolve('confirmed')
     return withTimeout(TIMEOUT_MS, accepted)
       .then((isAccepted) => isAccepted ? 'confirmed' : 'unconfirmed', () => 'unconfirmed')
-  }
-
-  /** A clean end is final, so a join that has missed a message is interrupted instead. */
-  #endLocally (topic: string, reason: RevokeReason | undefined, hasMissed: boolean): void {
-    const { staleJoins, subscriptions } = this.#pubsub
-    const isStale = hasMissed || staleJoins.has(topic)
-    if (reason === undefined && isStale) subscriptions.interruptJoins(topic)
-    subscriptions.end(topic, reason && toError(reason))
   }
 
   /** Compatibility (0.5.0): its nodes drop an `end`, so their subscribers stay. */

@@ -31,11 +31,6 @@ export class StaleJoins {
     this.#subscriptions = subscriptions
   }
 
-  /** True if the joins of a topic are stale, and their interruption has been postponed. */
-  has (topic: string): boolean {
-    return this.#sweep.has(topic) || this.#cooldowns.get(topic)?.isDue === true
-  }
-
   /** Handles the body of a `lost` envelope. Returns false if it is malformed. */
   receive (body: unknown): boolean {
     if (!isAnnouncement(body)) return false

@@ -1,7 +1,6 @@
 import type { ThrottledLogger } from '../../throttled-logger.ts'
 import { chunksOf } from './chunks.ts'
-import { encodeAnnouncement, isEnd, TOPIC } from './envelope.ts'
-import type { Publication } from './publication-buffer.ts'
+import { encodeAnnouncement, TOPIC } from './envelope.ts'
 
 interface LostTopicsOptions {
   /** The name of this node. */
@@ -28,8 +27,6 @@ export class LostTopics {
   readonly #options: LostTopicsOptions
   /** The number of each topic's latest loss. */
   readonly #topics = new Map<string, number>()
-  /** Those of `#topics` that have lost a broadcast or a publish, and not only an end. */
-  readonly #withLostMessage = new Set<string>()
   #totalLength = 0
   /** The number of the latest loss, while all topics must be announced. */
   #lossOfAll: number | undefined
@@ -47,31 +44,22 @@ export class LostTopics {
 
   get isEmpty (): boolean { return this.#lossOfAll === undefined && this.#topics.size === 0 }
 
-  /**
-   * True if a lost message on this topic may not have been announced yet. A lost end does not
-   * count, because it leaves no view stale, and its retry must end the joins cleanly.
-   */
-  hasLostMessage (topic: string): boolean {
-    return this.#lossOfAll !== undefined || this.#withLostMessage.has(topic)
-  }
-
-  add ({ topic: channel, payload }: Publication): void {
-    if (channel.startsWith(TOPIC)) this.#remember(channel.slice(TOPIC.length), !isEnd(payload))
+  /** Records a lost publication. `channel` is the broker's name for its topic. */
+  add (channel: string): void {
+    if (channel.startsWith(TOPIC)) this.#remember(channel.slice(TOPIC.length))
     this.#restartQuietPeriod()
   }
 
-  #remember (topic: string, isMessage: boolean): void {
+  #remember (topic: string): void {
     if (this.#lossOfAll !== undefined) return this.#rememberAll()
     if (!this.#topics.has(topic)) this.#totalLength += topic.length
     this.#topics.set(topic, ++this.#lastLoss)
-    if (isMessage) this.#withLostMessage.add(topic)
     if (this.#topics.size > MAX_TOPICS || this.#totalLength > MAX_TOTAL_LENGTH) this.#rememberAll()
   }
 
   #rememberAll (): void {
     this.#lossOfAll = ++this.#lastLoss
     this.#topics.clear()
-    this.#withLostMessage.clear()
     this.#totalLength = 0
   }
 
@@ -139,7 +127,6 @@ export class LostTopics {
     for (const [topic, loss] of this.#topics) {
       if (loss > lastLoss) continue
       this.#topics.delete(topic)
-      this.#withLostMessage.delete(topic)
       this.#totalLength -= topic.length
     }
   }
