@@ -2,9 +2,11 @@ import t, { type Test } from 'tap'
 import type { Engine } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { connect } from '../helpers/client.ts'
-import { text } from '../helpers/frames.ts'
+import { closeFrame, text } from '../helpers/frames.ts'
 import { KIB, MIB } from '../helpers/memory.ts'
-import { echo, startRoute, type Handler, type TestServer } from '../helpers/server.ts'
+import {
+  echo, startRoute, type Handler, type ServerOptions, type TestServer
+} from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
 import {
   falseToken, post, RawConnection, startPolling, TestClock, textsOf, type Answer
@@ -21,7 +23,9 @@ t.jobs = 4
 
 const handler: Handler = { ...echo, init: (_args, ws) => { ws.subscribe('all') } }
 
-async function startNode (t: Test, network: MemoryNetwork): Promise<Node> {
+async function startNode (
+  t: Test, network: MemoryNetwork, options: ServerOptions['websock'] = {}
+): Promise<Node> {
   const inner = network.createEngine()
   const faults: Pick<Node, 'fault'> = { fault: undefined }
   const engine: Engine = {
@@ -30,15 +34,17 @@ async function startNode (t: Test, network: MemoryNetwork): Promise<Node> {
       (topic.startsWith('n:') ? faults.fault?.(payload) : undefined) ??
       inner.publish(topic, payload)
   }
-  const server = await startPolling(t, handler, {}, { websock: { engine } })
+  const server = await startPolling(t, handler, {}, { websock: { ...options, engine } })
   return Object.assign(faults, { engine }, server)
 }
 
-async function startPair (t: Test): Promise<{
+async function startPair (t: Test, ownerOptions?: ServerOptions['websock']): Promise<{
   network: MemoryNetwork, owner: Node, other: Node, direct: RawConnection, relayed: RawConnection
 }> {
   const network = new MemoryNetwork()
-  const [owner, other] = await Promise.all([startNode(t, network), startNode(t, network)])
+  const [owner, other] = await Promise.all([
+    startNode(t, network, ownerOptions), startNode(t, network)
+  ])
   await Promise.all([owner, other].map(({ app }) => app.websock.engineReady()))
   const direct = await RawConnection.open(owner.http('/'))
   return { network, owner, other, direct, relayed: direct.via(other.http('/')) }
@@ -106,10 +112,15 @@ void t.test('an answer that has become too large for the broker is a 503', async
 })
 
 void t.test('a held poll ends when the owner shuts down', async (t) => {
-  const { owner, relayed } = await startPair(t)
+  const { owner, direct, relayed } = await startPair(t, { drain: { timeoutMs: 60_000 } })
+  const clock = new TestClock(owner.app)
+  const poll = relayed.poll(0)
+  await clock.started(3000)
   const closed = owner.app.close()
-  const { body } = await relayed.poll(0)
+  const { body } = await poll
   t.equal(body.readUInt16BE(2), 1012)
+  t.equal((await direct.send(0, closeFrame(1012))).status, 200)
+  t.equal((await direct.poll(body.length)).status, 410)
   await closed
   await until(async () => (await relayed.poll(body.length)).status === 410)
 })

@@ -25,6 +25,12 @@ module.exports = {
       reason: 'it finds the copy by the path of a source file'
     }
   },
+  'test/polling/relay.test.ts': {
+    'a held poll ends when the owner shuts down': {
+      releases: ['0.6.0'],
+      reason: 'its poll has to arrive within the 50 ms that it gives the drain'
+    }
+  },
   'test/pubsub/kept-outages.test.ts': {
     'flushes many topics in linear time after the broker has flapped': {
       releases: ['0.5.0'],
