@@ -177,7 +177,7 @@ void t.test('notifies followers when an older dump is restored under them', { sk
   const client = await join(t, node, '/rooms/a')
   const [lost] = await node.emit('a', 2)
 
-  await server.run('pg_restore', '--clean', '--single-transaction', file)
+  await retryDeadlocks(() => server.run('pg_restore', '--clean', '--single-transaction', file))
 
   t.equal((await client.closed).code, 1012)
   t.strictSame(await recoversFrom(t, node, dumped, lost), [false, false])
@@ -186,8 +186,7 @@ void t.test('notifies followers when an older dump is restored under them', { sk
 void t.test('reinstalls a schema that was dropped', { skip }, async (t) => {
   const server = await startPostgres(t)
   const node = await startEngine(t, postgresEngine(createPool(t, server.port)))
-  // DROP can deadlock with a poll, and is then retried.
-  await until(() => server.query('DROP SCHEMA websock CASCADE').then(() => true, () => false))
+  await retryDeadlocks(() => server.query('DROP SCHEMA websock CASCADE'))
   await node.isUp(1)
   await t.resolves(node.publish('topic', 1))
 })
@@ -252,6 +251,14 @@ function recoversFrom (
 ): Promise<boolean[]> {
   return Promise.all(positions.map(async (position) =>
     (await join(t, node, `/rooms/a?since=${String(position)}`)).joined.recovered))
+}
+
+/** A transaction that drops the tables can deadlock with a poll, and is then rolled back. */
+async function retryDeadlocks (drop: () => Promise<unknown>): Promise<void> {
+  await until(() => drop().then(() => true, (error) => {
+    if (/deadlock detected/.test(String(error))) return false
+    throw error
+  }))
 }
 
 /** Returns the path of a new dump. */
