@@ -1,4 +1,4 @@
-import { useCallback, useEffect, useInsertionEffect, useRef, useState } from 'react'
+import { useCallback, useEffect, useInsertionEffect, useMemo, useRef, useState } from 'react'
 import { keyOf } from './input-key.ts'
 
 /** What a join and a stream have in common. */
@@ -52,12 +52,15 @@ export function useCall (
 
   const { procedure, enabled, initial } = definition
   const { key, start } = identify(definition, restarts)
-  let call = committed.current
-  if (!call || call.procedure !== procedure || call.key !== key) {
+  // Memoized, because a component that sets its state while rendering runs again before a commit.
+  const fresh = useMemo((): Call => {
     const status = enabled ? initial.status : 'idle'
     const state = { value: initial.value, error: undefined, status }
-    call = { procedure, key, initial: state, latest: state }
-  }
+    return { procedure, key, initial: state, latest: state }
+  }, [procedure, key])
+  // Hot reloading discards memoized values, but must keep the call.
+  const shown = committed.current
+  const call = shown?.procedure === procedure && shown.key === key ? shown : fresh
 
   const update = useCallback((target: Call, change: Parameters<Update>[0]): void => {
     if (target !== committed.current) return

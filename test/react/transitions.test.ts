@@ -86,6 +86,22 @@ for (const version of VERSIONS) {
     t.strictSame(events, ['start a', 'end a', 'start a', 'end a'])
   })
 
+  test('a component can adjust its state to a new value while it renders', async (t) => {
+    const { api } = await start(t)
+    const hook = renderHook(t, react, (word: string) => {
+      const stream = useStream(api.words, { words: [word] })
+      const [previous, setPrevious] = useState<string[]>()
+      if (previous !== stream.value) setPrevious(stream.value)
+      return stream
+    }, 'a')
+    await hook.until((state) => describe(state) === 'ended a')
+    hook.render('b')
+    await hook.until((state) => describe(state) === 'ended b')
+    t.strictSame(hook.history(describe).filter((line) => !line.startsWith('streaming ')), [
+      'streaming', 'ended a', 'streaming', 'ended b'
+    ])
+  })
+
   test('an input that cannot be encoded is an error, until it is corrected', async (t) => {
     const { api } = await start(t)
     const circular: Record<string, unknown> = {}
