@@ -1,3 +1,4 @@
+import type { IfGeneric } from '../../wire/if-generic.ts'
 import type { QueryReference } from '../api-types.ts'
 import { pathOf } from '../api.ts'
 import { recordLoads } from './first-loads.ts'
@@ -30,18 +31,27 @@ type QueryOptions<Output, Skip> = {
   /** The parts of the path, and then the input. */
   queryKey: unknown[]
   /** Calls the query with the input. */
-  queryFn: ((context: { signal: AbortSignal }) => Promise<Output>) | Skip
+  queryFn: QueryFunction<Output> | IfGeneric<Skip, QueryFunction<Output>, Skip>
 }
 
+type QueryFunction<Output> = (context: { signal: AbortSignal }) => Promise<Output>
+
+// Compatibility (0.6.0): a mock or a wrapper of the type `typeof queryOf` knows no `skipToken`. It
+// passes its input to the query, and calls the `queryFn` that `queryOf` returns for that input.
 /**
  * The input, or `skipToken`. An overload would be simpler, but a wrapper around `queryOf` would
  * lose its type parameters.
- *
- * Only the first branch is ever taken. The others infer `Given`, the whole type of the argument,
- * and `Primitive`, which is `symbol` if the argument can be one.
  */
-type Skippable<Input, Primitive, Given> = [Primitive] extends [unknown]
-  ? NoInfer<Input | SkipToken<Primitive, Given>>
+type Skippable<Input, Primitive, Given> =
+  & NoInfer<Input | IfGeneric<Primitive, Input, SkipToken<Primitive, Given>>>
+  & InferenceSites<Primitive, Given>
+
+/**
+ * Always `unknown`. The other branches infer `Given`, the whole type of the argument, and
+ * `Primitive`, which is `symbol` if the argument can be one.
+ */
+type InferenceSites<Primitive, Given> = [Primitive] extends [unknown]
+  ? unknown
   : [Given] extends [unknown]
       ? Given
       : { [Symbol.toPrimitive] (hint: string): string | number | Primitive }
