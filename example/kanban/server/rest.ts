@@ -1,4 +1,5 @@
-import type { FastifyRequest } from 'fastify'
+import { STATUS_CODES } from 'node:http'
+import type { FastifyError, FastifyReply, FastifyRequest } from 'fastify'
 import type { FastifyPluginAsyncZod } from 'fastify-type-provider-zod'
 import { createCaller } from 'fastify-websock'
 import { MAX_MESSAGE_BYTES } from '../shared/limits.ts'
@@ -14,6 +15,8 @@ const NewCard = CardFields.pick({ title: true }).extend({
 
 /** Lets a script add a card. The procedure checks the role, and updates the open boards. */
 export const restRoutes: FastifyPluginAsyncZod = async (app) => {
+  app.setErrorHandler(hideServerError)
+
   app.post('/kanban/api/boards/:boardId/cards', {
     bodyLimit: MAX_MESSAGE_BYTES,
     schema: { params: OnBoard, body: NewCard }
@@ -34,4 +37,19 @@ function callerOf ({ server, log, headers }: FastifyRequest) {
     throw new Unauthorized()
   }
   return createCaller(procedures, { server, log, state: { user: login.user } })
+}
+
+/** Fastify's default handler would send the message of an unexpected error to the client. */
+function hideServerError (
+  error: FastifyError, request: FastifyRequest, reply: FastifyReply
+): FastifyReply {
+  const { statusCode = 500 } = error
+  if (statusCode >= 400 && statusCode < 500) {
+    // The next error handler answers it.
+    throw error
+  }
+  request.log.error({ err: error }, 'request failed')
+  const status = Math.max(statusCode, 500)
+  const name = STATUS_CODES[status]
+  return reply.code(status).send({ statusCode: status, error: name, message: name })
 }
