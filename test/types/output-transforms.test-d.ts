@@ -91,3 +91,52 @@ export const valibot = withValibot.query({
   handler: () => ({ at, tags: ['a'] as readonly string[] })
 })
 same<true, Gets<typeof valibot, { at?: string | undefined, tags: string[] }>>(true)
+
+// As in 0.6.0, a handler may be declared with the output type if such a value can be an input.
+const orNull = z.string().transform((text) => text || null)
+const Account = z.object({ name: z.string(), hash: z.string(), bio: z.string().nullable() })
+const Overlapping = z.object({
+  nick: orNull,
+  late: orNull.optional(),
+  list: z.array(orNull),
+  byId: z.record(z.string(), orNull),
+  hidden: Account.transform(({ name }) => ({ name })),
+  mixed: Account.transform(({ name, bio }) => ({ name, bio: bio ?? undefined }))
+})
+declare const stored: z.output<typeof Overlapping>
+procedure.query({ output: Overlapping, handler: async () => stored })
+procedure.query({ output: orNull, handler: (): z.output<typeof orNull> => 'Ada' })
+procedure.stream({ message: Overlapping, async * handler () { yield stored } })
+procedure.join({
+  message: Overlapping,
+  errors: { NO: Overlapping },
+  handler (_input, call) {
+    call.send(stored)
+    throw call.error('NO', stored)
+  }
+})
+withValibot.query({
+  output: v.object({ nick: v.pipe(v.string(), v.transform((text) => text || null)) }),
+  handler: (): { nick: string | null } => ({ nick: 'Ada' })
+})
+
+const Renamed = Account.transform(({ name }) => ({ title: name }))
+// @ts-expect-error the schema needs `name`
+procedure.query({ output: Renamed, handler: () => ({ title: '' }) })
+// @ts-expect-error the schema would reject every string
+procedure.query({ output: iso.nullable(), handler: () => '' })
+
+// A pipe that only validates keeps the narrower type for the client.
+export const checked = procedure.query({
+  output: z.enum(['a', 'b']).pipe(z.string() as z.ZodType<string, 'a' | 'b'>),
+  handler: (): string => 'a'
+})
+same<true, Gets<typeof checked, 'a' | 'b'>>(true)
+
+// One that transforms does not.
+export const picked = withValibot.query({
+  output: v.pipe(v.string(), v.transform((text) => text || null)), handler: () => 'Ada'
+})
+same<true, Gets<typeof picked, string | null>>(true)
+export const widened = procedure.query({ output: orNull, handler: () => 'Ada' })
+same<true, Gets<typeof widened, string | null>>(true)

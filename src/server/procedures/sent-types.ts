@@ -32,14 +32,43 @@ type Corrected<B, Usual extends Side, Other extends Side> = B extends unknown
   : never
 
 type CorrectedByKind<B, Usual extends Side, Other extends Side> =
-  IsPipe<B> extends true ? TypeOf<B, Other>
+  IsPipe<B> extends true ? OtherSide<B, Other>
     : KindOf<B> extends ObjectKind ? CorrectedObject<B, Usual, Other>
       : KindOf<B> extends 'array' ? Array<Corrected<PartsOf<B>, Usual, Other>>
         : KindOf<B> extends UnionKind ? Corrected<PartsOf<B>, Usual, Other>
           : KindOf<B> extends OptionalKind
             ? | NonNullable<Corrected<PartsOf<B>, Usual, Other>>
-              | Extract<TypeOf<B, Other>, null | undefined>
-            : TypeOf<B, true extends HasCodec<B> ? Usual : Other>
+              | Extract<OtherSide<B, Other>, null | undefined>
+            : true extends HasCodec<B> ? TypeOf<B, Usual> : OtherSide<B, Other>
+
+/**
+ * Compatibility (0.6.0): a handler could be declared with the output type of a transform, and that
+ * works for the values that are also inputs. So that type is rejected only if it has none.
+ */
+type OtherSide<B, Other extends Side> = Other extends 'output' ? TypeOf<B, 'output'>
+  : true extends Overlaps<TypeOf<B, 'input'>, TypeOf<B, 'output'>> ? TypeOf<B, Side>
+    : TypeOf<B, 'input'>
+
+/** Includes `true` if a value of type `In`, other than null or undefined, can be an `Out`. */
+type Overlaps<In, Out, Depth extends unknown[] = []> = Depth['length'] extends MaxDepth ? true
+  : In extends null | undefined ? false
+    : Out extends unknown
+      ? In extends Out ? true
+        : Out extends In ? true : PartsOverlap<In, Out, [...Depth, unknown]>
+      : never
+
+type PartsOverlap<In, Out, Depth extends unknown[]> =
+  [In, Out] extends [ReadonlyArray<infer InItem>, ReadonlyArray<infer OutItem>]
+    ? Overlaps<InItem, OutItem, Depth>
+    : [In, Out] extends [Record<string, unknown>, Record<string, unknown>]
+        ? [DisjointKeys<In, Out, Depth>] extends [never] ? true : false
+        : false
+
+type DisjointKeys<In, Out, Depth extends unknown[]> = {
+  [K in keyof Out]-?: K extends keyof In
+    ? true extends Overlaps<In[K], Out[K], Depth> ? never : K
+    : undefined extends Out[K] ? never : K
+}[keyof Out]
 
 type CorrectedObject<B, Usual extends Side, Other extends Side> = Flat<
   & { [K in keyof TypeOf<B, Usual> as Exclude<K, Swapped<B, K>>]: TypeOf<B, Usual>[K] }
@@ -82,9 +111,23 @@ type HasCodec<B, Depth extends unknown[] = []> = Depth['length'] extends MaxDept
 type MaxDepth = 12
 
 /** False if its output is also a valid input, because the usual types are then true. */
-type IsOneWay<Pipe> = true extends HasCodec<Pipe>
+type IsOneWay<Pipe> = true extends HasCodec<Pipe> | OnlyValidates<Pipe>
   ? false
   : [TypeOf<Pipe, 'output'>] extends [DeepReadonly<TypeOf<Pipe, 'input'>>] ? false : true
+
+/** True for a pipe that checks a primitive against a wider type, and so leaves it as it is. */
+type OnlyValidates<Pipe> =
+  [TypeOf<Pipe, 'input'>] extends [TypeOf<Pipe, 'output'> & (string | number | boolean)]
+    ? true extends MayTransform<StepsOf<Pipe>> ? false : true
+    : false
+
+type StepsOf<Pipe> =
+  KindOf<Pipe> extends 'pipe' ? PartsOf<Pipe> : MembersOf<Get<Pipe, 'pipe'>, number>
+
+type MayTransform<Step> = Step extends unknown
+  ? Unbox<Get<Step, 'kind'>> extends 'transformation' ? true
+    : KindOf<Step> extends 'transform' ? true : IsPipe<Step>
+  : never
 
 type DeepReadonly<T> = unknown extends T ? T
   : T extends (...args: never[]) => unknown ? T : { readonly [K in keyof T]: DeepReadonly<T[K]> }
