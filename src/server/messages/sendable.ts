@@ -1,4 +1,4 @@
-import { isThenable, toJson } from '../foreign-value.ts'
+import { looksThenable, toJson } from '../foreign-value.ts'
 import { literalsOf } from './discriminator.ts'
 import { conjunctsOf, enter, resolve, type Located } from './references.ts'
 import { alternativesOf, isObject, toObject, type SchemaObject } from './subschemas.ts'
@@ -70,7 +70,7 @@ class CheckBuilder {
     const observe = this.#observe
     const observeUnread: Observe | undefined = observe && ((value) => {
       const isRead = typeof value === 'object' && checks.some(([name]) => name in (value as object))
-      if (!isRead || isThenable(value)) observe(value)
+      if (!isRead || looksThenable(value)) observe(value)
     })
     return forObjects(observeUnread, compilePropertyChecks(checks, this.#checkLeaf))
   }

@@ -1,7 +1,7 @@
-import { isBoxedPrimitive, isDate, isMap, isPromise } from 'node:util/types'
+import { isBoxedPrimitive, isDate, isMap, isPromise, isProxy, isSet } from 'node:util/types'
 import { FILE_TAGS } from '../../wire/files.ts'
 import { FST_WEBSOCK_UNSENDABLE } from '../errors.ts'
-import { isPlainObject, isThenable, messageOf, toJson } from '../foreign-value.ts'
+import { isPlainObject, looksThenable, messageOf, toJson } from '../foreign-value.ts'
 import type { WarningKind, Warnings } from './warnings.ts'
 
 type Fields = Record<string, unknown>
@@ -91,7 +91,9 @@ function findLoss (value: unknown, isJson: boolean): Loss | undefined {
   if (isDate(value) && Number.isNaN(value.getTime())) {
     return ['lost', 'is an invalid Date: check what it was created from']
   }
-  if (isThenable(value)) return PROMISE
+  if (looksThenable(value)) return PROMISE
+  // A proxy may throw for a key that it does not know.
+  if (isProxy(value)) return undefined
   if (isJson && typeof (value as Fields).toJSON === 'function') return undefined
   const tag = Object.prototype.toString.call(value).slice('[object '.length, -1)
   if (tag === 'Object' || tag === 'Date') return undefined
@@ -123,9 +125,13 @@ function findEmptied (
     if (!findEmptied(original, child, onFound, depth + 1)) return false
   }
   if (!isEmpty || !isPlainObject(copy) || isPlainObject(given) || Array.isArray(given)) return true
-  // A transform may have converted an empty Map.
-  if (!isMap(given) || given.size > 0) onFound(given)
+  // A transform may have converted it.
+  if (!isEmptyCollection(given)) onFound(given)
   return true
+}
+
+function isEmptyCollection (value: object): boolean {
+  return (isMap(value) || isSet(value) || value instanceof URLSearchParams) && value.size === 0
 }
 
 /** Adds the field to the error of a codec, if the frame has a value that explains it. */
@@ -179,7 +185,7 @@ export function omitFunctions (
   let field: string | undefined
   const omit = (value: unknown): unknown => {
     // A lazy query that lacks its `await` is no result, so it keeps its error.
-    if (!isContainer(value) || isThenable(value)) return value
+    if (!isContainer(value) || looksThenable(value)) return value
     if (path.length > MAX_DEPTH) throw new TypeError('result is circular or nested too deeply')
     const source = isJson ? toJson(value) : value
     if (!isContainer(source)) return value

@@ -7,6 +7,7 @@ import { withDeclaredSchema } from '../messages/declared-schema.ts'
 import { buildStandardCheck, buildStrip, isStandardSchema } from '../messages/strip.ts'
 import { forbidPromises } from '../messages/zod-callbacks.ts'
 import { buildZodEncode, hasZodCodec, isZodSchema, type ZodSchema } from '../messages/zod.ts'
+import { dropFields, type Parsed } from './drop-fields.ts'
 import { checkValidator, isJsonSchema } from './schema-library.ts'
 import type { Warnings } from './warnings.ts'
 
@@ -15,6 +16,13 @@ export type Strip = (value: unknown) => unknown
 
 /** The verdict of a validator that accepts a value, but returns none. */
 const ACCEPTED = Symbol('accepted')
+
+const PROBLEMS = {
+  unstripped: 'strips nothing, because the validator compiler returns no stripped copy: make it ' +
+    'return `{ value }`',
+  untransformed: 'is sent without the transform or default of its schema, because the validator ' +
+    'compiler returns no parsed copy: to apply them, make it return `{ value }`'
+}
 
 /** Compiles an `output`, a `message` or the schema of an error. `part` says which. */
 export function buildOutputStrip (
@@ -30,9 +38,8 @@ export function buildOutputStrip (
   const parse = isStandardSchema(schema) ? buildStandardCheck(schema, 'the schema') : undefined
   const check = parse !== undefined && !compilers.hasCustomValidator
     ? parse
-    : buildStrippingCheck(schema, compilers, parse, isJson, () => {
-      warnings.warn('unstripped', part, 'strips nothing, because the validator compiler returns ' +
-        'no stripped copy: make it return `{ value }`')
+    : buildStrippingCheck(schema, compilers, parse, isJson, (kind, path) => {
+      warnings.warn(kind, part + path, PROBLEMS[kind])
     })
   return (value) => {
     const stripped = check(value)
@@ -47,7 +54,7 @@ export function buildOutputStrip (
  */
 function buildStrippingCheck (
   schema: object, compilers: MessageCompilers, parse: Check | undefined, isJson: boolean,
-  onUnstripped: () => void
+  warn: (kind: keyof typeof PROBLEMS, path: string) => void
 ): Check {
   const validate = buildCallCheck(schema, compilers, () => ACCEPTED)
   const mayBeSame = mayTransformInPlace(schema)
@@ -63,9 +70,13 @@ function buildStrippingCheck (
     const shown = isJson ? applyToJson(value, parsed?.value) : value
     const hasToJson = !Object.is(shown, value)
     if (hasToJson) parsed = parseIfPossible(parse, shown)
-    if (parsed !== undefined) return parsed.value
-    if (hasToJson || (isObject && verdict === ACCEPTED)) onUnstripped()
-    return value
+    if (parsed === undefined) {
+      if (hasToJson || (isObject && verdict === ACCEPTED)) warn('unstripped', '')
+      return value
+    }
+    const reduced = dropFields(shown, parsed.value, (rest) => parseIfPossible(parse, rest))
+    if (reduced.untransformed !== undefined) warn('untransformed', reduced.untransformed)
+    return reduced.value
   }
 }
 
@@ -104,9 +115,7 @@ function applyToJson (given: unknown, copy: unknown): unknown {
 }
 
 /** Compatibility (0.6.0): a value that the validator accepts is sent, whatever its schema says. */
-function parseIfPossible (
-  parse: Check | undefined, given: unknown
-): { value: unknown } | undefined {
+function parseIfPossible (parse: Check | undefined, given: unknown): Parsed | undefined {
   try {
     const value = parse?.(given)
     return parse === undefined || value instanceof Mismatch ? undefined : { value }

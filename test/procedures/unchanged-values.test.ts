@@ -1,0 +1,84 @@
+import t from 'tap'
+import { Type } from 'typebox'
+import * as v from 'valibot'
+import { z } from 'zod'
+import { serve, warningsOf, type Compiler } from './libraries.ts'
+import { procedure } from './server.ts'
+
+const accepting: Compiler = ({ schema }) => (data) =>
+  schema['~standard'].validate(data).issues === undefined
+const euros = z.number().transform((cents) => cents / 100)
+
+/** The schema, what the handler returns, what arrives, and the field of the warning. */
+const CASES: Record<string, [object, unknown, unknown, string?]> = {
+  'a transformed value': [z.object({ price: euros }), { price: 12 }, { price: 12 }, '/price'],
+  'a transformed root': [euros, 12, 12, ''],
+  'a transformed value beside an undeclared field': [
+    z.array(z.object({ price: euros, id: z.string().default(() => crypto.randomUUID()) })),
+    [{ price: 12, cost: 3 }], [{ price: 12 }], '/0/price'
+  ],
+  'a transformed value of valibot': [
+    v.object({ price: v.pipe(v.number(), v.transform((cents) => cents / 100)) }),
+    { price: 12, cost: 3 }, { price: 12 }, '/price'
+  ],
+  'a coerced value': [z.object({ id: z.coerce.string() }), { id: 1 }, { id: 1 }, '/id'],
+  'a copied date': [z.coerce.date(), new Date(0), new Date(0)],
+  'a field that a transform omits': [
+    z.object({ id: z.number(), hash: z.string() }).transform(({ id }) => ({ id })),
+    { id: 1, hash: 'secret' }, { id: 1 }
+  ],
+  'a field that a transform renames': [
+    z.object({ first_name: z.string().optional() }).transform((row) => ({ name: row.first_name })),
+    { first_name: 'Ada', hash: 'secret' }, { name: 'Ada' }
+  ],
+  'an object that a transform replaces': [
+    z.object({ id: z.number() }).transform(({ id }) => id), { id: 1, hash: 'secret' }, 1
+  ],
+  'a Map that a transform converts': [
+    z.map(z.string(), z.number()).transform(Object.fromEntries), new Map([['a', 1]]), { a: 1 }
+  ],
+  'rows that a transform reorders': [
+    z.array(z.object({ id: z.number(), note: z.string().optional() }))
+      .transform((rows) => rows.reverse()),
+    [{ id: 1, note: 'a', hash: 'secret' }, { id: 2 }], [{ id: 2 }, { id: 1, note: 'a' }]
+  ]
+}
+
+void t.test('if the validator returns a boolean, a schema only drops fields', async (t) => {
+  const procedures = Object.values(CASES).map(([output, value], index) =>
+    [`get${index}`, procedure.query({ output, handler: () => value })])
+  const { api, logs } = await serve(t, accepting, Object.fromEntries(procedures))
+  for (const [index, [title, [, , received, field]]] of Object.entries(CASES).entries()) {
+    t.strictSame(await api[`get${index}`](), received, title)
+    const warnings = field === undefined ? [] : [`get${index} output${field}`]
+    t.strictSame(warningsOf(logs.splice(0)), warnings, title)
+  }
+})
+
+void t.test('sends a nested proxy that throws for the keys that it does not know', async (t) => {
+  class Settings { readonly theme = 'dark' }
+  const settings = new Proxy(new Settings(), {
+    get (target, key) {
+      if (key === 'then') throw new Error('unknown setting')
+      return Reflect.get(target, key)
+    }
+  })
+  const handler = (): unknown => ({ settings })
+  const output = Type.Object({ settings: Type.Object({ theme: Type.String() }) })
+  const { api, logs } = await serve(t, 'typebox', {
+    plain: procedure.query({ handler }),
+    declared: procedure.query({ output, handler })
+  })
+  const sent = { settings: { theme: 'dark' } }
+  t.strictSame([await api.plain(), await api.declared(), logs], [sent, sent, []])
+})
+
+void t.test('does not warn of an empty collection that a transform converts', async (t) => {
+  const entries = z.any().transform((collection) => Object.fromEntries(collection.entries()))
+  const { api, logs } = await serve(t, 'zod', {
+    get: procedure.query({
+      output: z.array(entries), handler: () => [new Set(), new Map(), new URLSearchParams()]
+    })
+  })
+  t.strictSame([await api.get(), logs], [[{}, {}, {}], []])
+})
