@@ -15,6 +15,12 @@ export interface Target extends PathTarget {
 /** The fields of a call's frame that depend on its kind. */
 type CallFields = Omit<WireCall, '$call' | 'input'>
 
+/** A route without procedures treats a call as an ordinary message, and sends no reply. */
+const NO_RESPONSE = {
+  explanation: 'no response from the server in time; raise timeoutMs. If no call gets a ' +
+    'response, check the URL, and that the route has procedures, not plain functions'
+}
+
 /** Returns the target of a member of `api`. Throws for any other value, and names the caller. */
 export function requireTarget (procedure: unknown, caller: string): Target {
   const target: Partial<Target> | undefined = targetOf(procedure)
@@ -40,7 +46,7 @@ export async function sendCall (
   // Not spread, which would lose the `signal` of an AbortController or a Request: it is a getter.
   const { signal, timeoutMs, retry } = options
   const canRetry = fields.kind !== 'stream'
-  const sendOptions = { signal, timeoutMs, retry, canRetry } as SendOptions
+  const sendOptions = { signal, timeoutMs, retry, canRetry, noResponse: NO_RESPONSE } as SendOptions
   const onAbandoned = (): void => cancel(client, ref)
   try {
     return await client.requests.send(ref, encodings, sendOptions, onAbandoned)
