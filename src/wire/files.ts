@@ -29,9 +29,9 @@ export function markCall<Frame extends object> (
   return marks === undefined ? marked : { ...marked, ...marks }
 }
 
-/** True for a number, and for an object in which JSON finds nothing. */
+/** True for a number or undefined, and for an object in which JSON finds nothing. */
 export function isEmpty (value: unknown): boolean {
-  return Object.keys(value as object).length === 0
+  return Object.keys(value ?? 0).length === 0
 }
 
 function addMark (tree: MarkTree, [key = '', ...rest]: ReadonlyArray<string | number>): void {

@@ -94,3 +94,12 @@ void t.test('a promise or NaN in an input is reported once, and the call goes on
   t.strictSame(warningsOf(logs), ['a input/tags/1', 'b input/tags/0'])
   t.match(logs, [{ msg: /await it/ }, { msg: /NaN or Infinity/ }])
 })
+
+void t.test('undefined is reported in an array of an input, but not in a field', async (t) => {
+  const echo = (): object => procedure.query({ input: z.any(), handler: (input) => input })
+  const { api, caller, logs } = await serve(t, 'zod', { a: echo(), b: echo(), c: echo() })
+  t.strictSame(await api.a({ ids: [1, undefined] }), { ids: [1, null] })
+  t.strictSame(await caller.b([undefined]), [null])
+  t.strictSame(await api.c({ id: undefined, ids: [null] }), { ids: [null] })
+  t.strictSame(warningsOf(logs), ['a input/ids/1', 'b input/0'])
+})

@@ -18,7 +18,8 @@ type InputChecks = Pick<CompiledProcedure, 'checkInput' | 'checkDirectInput'>
 const NO_DATE = 'must be a date that exists, with a time zone, such as 2030-01-31T12:00:00Z'
 const FILE = 'is a File, a Blob or a FormData, whose content a call cannot carry: upload files ' +
   'to an HTTP route, and pass the fields of a form as a plain object'
-const LOST_NUMBER = 'is NaN or Infinity, which arrives as null: convert it first'
+const LOST_AS_NULL = 'is NaN or Infinity, or undefined in an array, and arrives as null: ' +
+  'convert it first'
 const LOST_OBJECT = 'is a promise or another object whose content a call cannot carry: await it, ' +
   'or convert it first'
 
@@ -95,7 +96,7 @@ function warnOfLoss (frame: InputFrame, warnings: Warnings): void {
   const lost = findMarks(frame, frame.$lost)
     .find(({ value }) => value === null || isPlainObject(value))
   if (lost === undefined) return
-  const problem = lost.value === null ? LOST_NUMBER : LOST_OBJECT
+  const problem = lost.value === null ? LOST_AS_NULL : LOST_OBJECT
   warnings.warn('lost input', `input${pointerOf(lost)}`, problem)
 }
 

@@ -80,6 +80,8 @@ export class Losses {
 
 /** Returns undefined for a value that arrives as its type says. */
 function findLoss (value: unknown, isJson: boolean): Loss | undefined {
+  // In an array, JSON rejects it, and another codec may carry it.
+  if (value === undefined) return undefined
   if (typeof value === 'number') {
     return isJson ? ['lost', `is ${value}, which JSON cannot hold: convert it first`] : undefined
   }
