@@ -4,7 +4,7 @@ import * as v from 'valibot'
 import { z } from 'zod'
 import * as mini from 'zod/mini'
 import { turns, until } from '../helpers/until.ts'
-import { outcomeOf, serve, type Compiler, type Library } from './libraries.ts'
+import { outcomeOf, serve, warningsOf, type Compiler, type Library } from './libraries.ts'
 import { brief, procedure } from './server.ts'
 
 // tap fails a file that leaves a rejection unhandled, so every test here checks that too.
@@ -30,6 +30,8 @@ const SCHEMAS: Record<string, [Library | Compiler, (isFree: IsFree) => object]> 
   'a transform': ['zod', (isFree) => z.object({
     name: z.string().transform(async (name) => await isFree(name) && name).pipe(z.string())
   })],
+  'z.property': ['zod', (isFree) => z.object({ name: z.string() })
+    .check(z.property('name', z.string().refine(async (name) => await isFree(name))))],
   'zod/mini': ['zod', (isFree) => mini.object({ name: mini.string().check(mini.refine(isFree)) })],
   valibot: ['valibot', (isFree) =>
     v.objectAsync({ name: v.pipeAsync(v.string(), v.checkAsync(isFree)) })],
@@ -207,3 +209,13 @@ for (const [title, [library, schema]] of Object.entries(ASYNC_OUTPUTS)) {
     await turns()
   })
 }
+
+void t.test('warns at startup of an async string format, which zod never awaits', async (t) => {
+  const format = z.stringFormat('free', async () => false)
+  const { logs } = await serve(t, 'zod', {
+    field: procedure.query({ input: z.object({ name: format }), handler: echo }),
+    check: procedure.query({ output: z.string().check(format), handler: () => '' }),
+    synchronous: procedure.query({ input: z.stringFormat('free', () => true), handler: echo })
+  })
+  t.strictSame(warningsOf(logs), ['field input', 'check output'])
+})

@@ -1,3 +1,4 @@
+import { isAsyncFunction } from 'node:util/types'
 import { getOrAdd } from '../maps.ts'
 import { rejectPromise } from './check.ts'
 import {
@@ -28,10 +29,21 @@ export function needsCopy (schema: unknown): schema is ZodSchema {
   try {
     // Calls every getter.
     contains(schema, () => false)
+    return hasZodCallback(schema)
   } catch {
     return false
   }
-  return hasZodCallback(schema)
+}
+
+/** True for an async `z.stringFormat`. zod never awaits it, and takes its promise for `true`. */
+export function hasAsyncFormat (schema: unknown): boolean {
+  try {
+    return contains(schema, (def) => definitionsOf(def).some(({ check, fn }) =>
+      check === 'string_format' && isAsyncFunction(fn)))
+  } catch {
+    // As in `needsCopy`, a getter may throw until the app has started.
+    return false
+  }
 }
 
 function hasZodCallback (schema: unknown): boolean {
@@ -87,5 +99,18 @@ function wrapCallbacks (def: ZodDefinition, wrap: Wrap): object {
 }
 
 function isCustom (check: ZodCheck): boolean {
-  return check._zod.def.check === 'custom'
+  const { def } = check._zod
+  if (def.check === 'custom') return true
+  // `z.property` has a schema, and `z.properties` a shape. They return the promises of those.
+  const schemas = [def.schema, ...Object.values(def.shape ?? {})]
+  return schemas.some((schema) => contains(schema, hasAsyncFunction))
+}
+
+function hasAsyncFunction (def: ZodDefinition): boolean {
+  return definitionsOf(def).some((each) => CALLBACK_KEYS.some((key) => isAsyncFunction(each[key])))
+}
+
+/** The definition of a schema, and those of its checks. */
+function definitionsOf (def: ZodDefinition): Array<Readonly<Record<string, unknown>>> {
+  return [def, ...checksOf(def).map((check) => check._zod.def)]
 }

@@ -32,7 +32,7 @@ export interface ZodSchema {
 
 export interface ZodCheck {
   readonly _zod: {
-    readonly def: { readonly check?: string }
+    readonly def: { readonly check?: string, readonly [key: string]: unknown }
     readonly check: (payload: ZodPayload) => unknown
   }
 }
