@@ -133,3 +133,16 @@ test('a query that fails because tasks were cancelled is left to its retry', asy
   await clock.advance(1_100)
   t.strictSame([await framesUntilClose(peer), logs], [[], []])
 })
+
+test('a long poll is aborted in time for a shorter drain.timeoutMs', async (t, clock) => {
+  let signal: AbortSignal | undefined
+  const poll = procedure.query({ handler: (_input, call) => aborted(signal = call.signal) })
+  const { peer, websock } = await start(t, { poll }, { options: { terminateTimeoutMs: 900_000 } })
+  peer.call('poll', 1)
+  await until(() => signal !== undefined)
+  void websock.drain({ timeoutMs: 20_000 })
+  await clock.advance(18_900)
+  t.equal(signal?.aborted, false)
+  await clock.advance(200)
+  t.strictSame(await framesUntilClose(peer), ['1 ok'])
+})

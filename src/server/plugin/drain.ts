@@ -21,6 +21,7 @@ export async function drain (
   const wait = async (ms: number): Promise<void> =>
     await delay(ms, undefined, { signal }).catch(() => {})
   const timer = setTimeout(() => stopWaiting.abort(), timeoutMs)
+  const deadline = performance.now() + timeoutMs
   const allClosed = registry.drain().then(() => stopWaiting.abort())
   const connections = [...registry.values()]
   const notified = connections.filter((connection) =>
@@ -33,7 +34,7 @@ export async function drain (
     if (from > 0) await wait(batchIntervalMs)
     if (signal.aborted) break
     for (const { termination } of connections.slice(from, from + batchSize)) {
-      termination.shutDown(code)
+      termination.shutDown(code, deadline - performance.now())
     }
   }
   await wait(timeoutMs)
