@@ -152,3 +152,16 @@ void t.test('a procedure has the own properties that helpers expect of a functio
   t.equal(await new Promise((resolve) => { find('a', (_error, text) => resolve(text)) }), 'real a')
   t.equal(await Object.freeze(api.notes).name('a'), 'real a')
 })
+
+void t.test('a call works without Object.hasOwn, as in Safari before 15.4', async (t) => {
+  const { api } = await start(t)
+  const { hasOwn } = Object
+  let result: Promise<string>
+  try {
+    Reflect.set(Object, 'hasOwn', undefined)
+    result = api.notes.find('a')
+  } finally {
+    Object.hasOwn = hasOwn
+  }
+  t.equal(await result, 'real a')
+})
