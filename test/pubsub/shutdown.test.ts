@@ -24,6 +24,8 @@ interface NodeOptions extends ServerOptions {
   readonly prepare?: (app: FastifyInstance) => void
   /** Starts the server with `app.server.listen()`, and not with `app.listen()`. */
   readonly listensItself?: boolean
+  /** Closes the broker's client in a preClose hook. */
+  readonly closesClient?: boolean
 }
 
 /** Starts a node whose `/save` waits for `release` in a hook that precedes the plugin. */
@@ -40,7 +42,7 @@ async function start (t: Teardown, options: NodeOptions = {}) {
     }
   }
   const [released, drainEnded] = [gate(), gate()]
-  const { app } = buildApp(t, options)
+  const { app, logs } = buildApp(t, options)
   t.teardown(released.open)
   app.addHook('onRequest', async ({ url }) => {
     if (url !== '/save') return
@@ -58,7 +60,13 @@ async function start (t: Teardown, options: NodeOptions = {}) {
   app.get('/slow-drain', {
     websocketHandler: { handleIn () {}, handleDrain: () => drainEnded.opened }
   })
-  app.addHook('preClose', async () => { events.push('preClose') })
+  app.get('/track', {
+    websocketHandler: { init (_args, ws) { ws.track('board', 'ann') }, handleIn () {} }
+  })
+  app.addHook('preClose', async () => {
+    events.push('preClose')
+    if (options.closesClient === true) network.goDown(inner)
+  })
   app.addHook('onClose', async () => { events.push('onClose') })
   await app.ready()
   if (options.listensItself === true) await once(app.server.listen(0, '127.0.0.1'), 'listening')
@@ -70,7 +78,7 @@ async function start (t: Teardown, options: NodeOptions = {}) {
     return text(response)
   }
   const reach = (event: string): Promise<void> => until(() => events.includes(event), event)
-  return { app, port, network, events, get, reach, release: released.open, drainEnded }
+  return { app, logs, port, network, events, get, reach, release: released.open, drainEnded }
 }
 
 void t.test('a request that finishes during app.close() can broadcast and append', async (t) => {
@@ -86,6 +94,22 @@ void t.test('a request that finishes during app.close() can broadcast and append
   t.match(await client.nextJson(), { $message: { n: 1 } })
   await closed
   t.strictSame(events, ['request', 'preClose', 'engine stopped', 'onClose'])
+})
+
+void t.test("closing the broker's client in preClose is no outage", async (t) => {
+  const { app, logs, port, network, get, reach } = await start(t, {
+    closesClient: true, fastify: { forceCloseConnections: true }
+  })
+  const other = await startViewNode(t, network.createEngine())
+  const isPresent = (): boolean => other.websock.presence('board').length > 0
+  await connect(t, `ws://127.0.0.1:${port}/track`)
+  await until(isPresent)
+  const rejected = t.rejects(get('/save'), { code: 'ECONNRESET' })
+  await reach('request')
+  await Promise.all([app.close(), rejected])
+  await turns()
+  t.equal(isPresent(), false, 'the last leave was sent before')
+  t.strictSame(logs, [])
 })
 
 const STARTS: Record<string, NodeOptions> = {
