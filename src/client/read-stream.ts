@@ -15,6 +15,12 @@ const DEFAULT_WINDOW = 128
 const PROGRESS_INTERVAL_MS = 1000
 /** On a slow link, the server may be waiting although the rest of the window has not arrived. */
 const MAX_SILENCE_MS = 10_000
+/**
+ * A download is reported this often, if this much has arrived. Behind a proxy, the server's socket
+ * shows progress too rarely for a short `stallTimeoutMs`.
+ */
+const DOWNLOAD_INTERVAL_MS = 100
+const DOWNLOAD_BYTES = 16_384
 
 /**
  * Calls a stream when the loop starts. Leaving the loop cancels it. If the connection is lost, the
@@ -51,6 +57,8 @@ class StreamReader implements Receiver {
   #consumed = 0
   #acknowledged = 0
   #acknowledgedAt = performance.now()
+  /** The connection's `receivedBytes` at the latest acknowledgement. */
+  #acknowledgedBytes = 0
   /** Set when the call has settled. It has an `error` if the call has failed. */
   #outcome: { error?: unknown } | undefined
   /** Resumes the loop while it waits for a message. */
@@ -116,6 +124,7 @@ class StreamReader implements Receiver {
       this.#wake?.()
     }
 
+    this.#acknowledgedBytes = client.connection.receivedBytes
     client.receivers.add(this)
     addKeys(client, this, [this.#ref])
     sendCall(this.#target, input, options, fields)
@@ -129,6 +138,7 @@ class StreamReader implements Receiver {
     const ack: WireAck = { $ack: this.#ref, count: this.#consumed }
     this.#acknowledged = this.#consumed
     this.#acknowledgedAt = performance.now()
+    this.#acknowledgedBytes = connection.receivedBytes
     // A valid ack does not count towards the rate limit, so it bypasses the send queue.
     if (connection.openSocket) connection.send(codecs.select(codecs.encode(ack)))
   }
@@ -136,8 +146,10 @@ class StreamReader implements Receiver {
   #isAckDue (): boolean {
     const unacknowledged = this.#consumed - this.#acknowledged
     if (unacknowledged >= this.#window / 2) return true
+    const silentMs = performance.now() - this.#acknowledgedAt
+    const newBytes = this.#target.client.connection.receivedBytes - this.#acknowledgedBytes
+    if (newBytes >= DOWNLOAD_BYTES && silentMs >= DOWNLOAD_INTERVAL_MS) return true
     const isServerWaiting = unacknowledged + this.#buffer.length >= this.#window
-    const intervalMs = isServerWaiting ? PROGRESS_INTERVAL_MS : MAX_SILENCE_MS
-    return performance.now() - this.#acknowledgedAt >= intervalMs
+    return silentMs >= (isServerWaiting ? PROGRESS_INTERVAL_MS : MAX_SILENCE_MS)
   }
 }

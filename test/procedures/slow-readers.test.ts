@@ -105,6 +105,20 @@ test('a stream fails after stallTimeoutMs if its full socket sends nothing', asy
   t.equal(await replyTo(peer, 1), '1 408')
 })
 
+test('the acks of any stream show that a full socket is being read', async (t, clock) => {
+  const { peer, seen, untilBlocked } = await startDownload(t, 100_000)
+  peer.stream('rows', 1, 128)
+  await untilBlocked()
+  peer.stream('rows', 2, 128)
+  for (let count = 1; count <= 4; count++) {
+    peer.send({ $ack: 1, count })
+    await untilBlocked()
+    await clock.advance(4_000)
+  }
+  await untilBlocked()
+  t.equal(seen.isCleaned, false)
+})
+
 /** Advances the clock by at most 12 s. A timeout fires in a real timer after its simulated one. */
 async function passTimeUntil (clock: FrozenClock, condition: () => boolean): Promise<void> {
   for (let step = 0; step < 12 && !condition(); step++) {

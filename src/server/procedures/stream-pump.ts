@@ -69,6 +69,7 @@ export class StreamPump {
     if (count <= this.#acknowledged || count > this.#sent) return false
     const wasFull = this.#isWindowFull
     this.#acknowledged = count
+    this.#connection.tasks.acknowledgements++
     if (wasFull) this.#wake?.()
     return true
   }
@@ -82,13 +83,13 @@ export class StreamPump {
   get #isWindowFull (): boolean { return this.#sent - this.#acknowledged >= this.#window }
 
   #awaitSocket (): Promise<void> {
-    const { queue } = this.#connection.transport
+    const { tasks, transport: { queue } } = this.#connection
     void this.#connection.drained().then((isOpen) => {
       if (!isOpen) this.#call.disconnect()
       this.#wake?.()
     })
-    // The kernel reports progress in large steps, between which an `$ack` shows it too.
-    return this.#wait(() => queue.bytesTaken + this.#acknowledged)
+    // The kernel reports progress in large steps, between which any `$ack` shows it too.
+    return this.#wait(() => queue.bytesTaken + tasks.acknowledgements)
   }
 
   async #awaitWindow (last: OutgoingFrame): Promise<void> {
