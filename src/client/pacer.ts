@@ -35,13 +35,13 @@ export class Pacer {
   #pacedBalance = 0
   /** The joins and leaves that were queued for this connection. */
   #controlCount = 0
-  /** A rate that the application has set may be meant for a limit other than `rateLimit`. */
-  readonly #isDefaultRate: boolean
+  /** A rate that the application has set, or a 429, suggests a limit other than `rateLimit`. */
+  #hasOtherLimit: boolean
   /** True when the server of this connection has said that its route has no `rateLimit`. */
-  isUnlimited = false
+  #lacksRateLimit = false
 
   constructor (messagesPerSecond: number | undefined) {
-    this.#isDefaultRate = messagesPerSecond === undefined
+    this.#hasOtherLimit = messagesPerSecond !== undefined
     this.#configuredRate = messagesPerSecond ?? DEFAULT_MESSAGES_PER_SECOND
     this.#rate = this.#configuredRate
     this.#lowestRate = this.#configuredRate
@@ -49,7 +49,23 @@ export class Pacer {
 
   /** Whether the next join should ask if the route has a `rateLimit`. */
   get asksLimit (): boolean {
-    return this.#isDefaultRate && !this.isUnlimited && this.#controlCount >= MANY_CONTROL_MESSAGES
+    if (this.#hasOtherLimit || this.#lacksRateLimit) return false
+    return this.#controlCount >= MANY_CONTROL_MESSAGES
+  }
+
+  /** Whether joins, and the calls behind them, need no pace. */
+  get isUnlimited (): boolean {
+    return this.#lacksRateLimit && !this.#hasOtherLimit
+  }
+
+  /** Handles the server's answer that its route has no `rateLimit`. */
+  lift (): void {
+    this.#lacksRateLimit = true
+  }
+
+  /** Keeps the pace from now on, also on later connections. */
+  keep (): void {
+    this.#hasOtherLimit = true
   }
 
   /** Accounts for a join or a leave that is being queued. */
@@ -59,7 +75,7 @@ export class Pacer {
 
   /** Forgets the route's limit, because the next connection may reach another server. */
   disconnected (): void {
-    this.isUnlimited = false
+    this.#lacksRateLimit = false
     this.#controlCount = 0
   }
 

@@ -60,8 +60,13 @@ export class SendQueue {
 
   /** Stops pacing joins and what waits behind them, because the route has no `rateLimit`. */
   liftPace (): void {
-    this.#pacer.isUnlimited = true
+    this.#pacer.lift()
     this.#flushSoon()
+  }
+
+  /** Paces all further joins, because the server has a limit of its own for them. */
+  keepPace (): void {
+    this.#pacer.keep()
   }
 
   /** Writes a message, or queues it behind those that are waiting. */

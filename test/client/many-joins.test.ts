@@ -80,6 +80,21 @@ void t.test('a client with messagesPerSecond keeps it, and does not ask', async 
   t.strictSame(sentValues(sim, 'asksLimit'), [])
 })
 
+void t.test('a join that is rejected with 429 restores the pace for good', async (t) => {
+  const { sim, joinRows } = await simulateServer(t)
+  joinRows(20)
+  await sim.settle()
+  sim.socket.push({ $ended: lastCall(sim).ref, error: { statusCode: 429, message: 'too many' } })
+  for (const reconnects of [false, true]) {
+    if (reconnects) await sim.reconnect()
+    await sim.clock.advance(60_000)
+    const before = sim.socket.sent.length
+    joinRows(100)
+    await sim.settle()
+    t.equal(sim.socket.sent.length - before, 25)
+  }
+})
+
 void t.test('messages that were sent offline remain paced without a rateLimit', async (t) => {
   const { sim, joinRows } = await simulateServer(t)
   joinRows(20)

@@ -13,6 +13,7 @@ import { FOLLOW_OPTIONS } from '../options/options.ts'
 import type { TopicListener } from '../pubsub/listener.ts'
 import { PreparedMessage } from '../transport/prepared-message.ts'
 import { broadcastTagOf } from './broadcast-tag.ts'
+import { makeRoomForBurst } from './bursts.ts'
 import type { CallScope } from './call-scope.ts'
 import type { JoinMethods } from './context.ts'
 import { OwnCode, type OwnCodeRunner } from './own-code.ts'
@@ -41,6 +42,7 @@ export class JoinHandle implements JoinMethods, OwnCodeRunner, UpdatedJoin {
   #cursor: Cursor | undefined
   #followed = NOT_FOLLOWED
   #updateCount = 0
+  readonly #startedAt = performance.now()
   /** Exists only while that code runs, because a join can last for hours. */
   #ownCode: OwnCode | undefined
 
@@ -121,7 +123,10 @@ export class JoinHandle implements JoinMethods, OwnCodeRunner, UpdatedJoin {
     const call = this.#call
     if (call.hasEnded) return
     const frame = this.#encode(message)
-    if (frame !== undefined) this.#subscriber.broadcast(new PreparedMessage(frame), call)
+    if (frame === undefined) return
+    this.#subscriber.broadcast(new PreparedMessage(frame), call)
+    const { connection, isUnpaced } = this.#resources
+    if (isUnpaced) makeRoomForBurst(connection, this.#startedAt)
   }
 
   /** For a message that cannot be sent, it throws only into the join's handler or listeners. */

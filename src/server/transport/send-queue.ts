@@ -206,10 +206,12 @@ export class SendQueue implements BatchWriter, TickTask {
   /**
    * Called after each message of a sender that waits for `isReady`. However large that message was,
    * other messages keep their half of `maxBufferedBytes`. Behind a backlog they have room anyway.
+   * A sender that does not wait must limit the additional room with `maxExtraBytes`.
    */
-  leaveRoom (): void {
+  leaveRoom (maxExtraBytes = Infinity): void {
     const excess = this.#bufferedCost - this.#owner.limits.maxBufferedBytes / 2
     if (excess <= 0 || !this.#open || this.#backlog !== undefined) return
+    if (excess > maxExtraBytes) return
     this.#extraBytes = Math.ceil(excess)
     this.#watchPendingWrites()
   }

@@ -1,0 +1,45 @@
+import type { Test } from 'tap'
+import { MIB } from '../helpers/memory.ts'
+import { turns } from '../helpers/until.ts'
+import { test } from '../pubsub/frozen-clock.ts'
+import { procedure, start } from './server.ts'
+
+const MESSAGE = 'x'.repeat(MIB / 4)
+
+/** Starts `count` joins for a paused peer. `sendAll` makes each send its first message. */
+async function startJoins (t: Test, count: number, asksLimit: boolean) {
+  const calls: Array<{ send (message: string): void }> = []
+  const row = procedure.join({ handler (_input, call) { calls.push(call) } })
+  const { peer } = await start(t, { row })
+  for (let ref = 0; ref < count; ref++) peer.send({ $call: 'row', kind: 'join', ref, asksLimit })
+  await peer.take(count)
+  peer.client.socket.pause()
+  async function sendAll (): Promise<void> {
+    for (const call of calls) call.send(MESSAGE)
+    await turns()
+    peer.client.socket.resume()
+  }
+  return { peer, sendAll }
+}
+
+test('the first messages of unpaced joins may exceed maxBufferedBytes', async (t) => {
+  const { peer, sendAll } = await startJoins(t, 60, true)
+  await sendAll()
+  await peer.take(60)
+  t.strictSame(await peer.rest(), [], 'the connection stays open')
+})
+
+const OVERFLOWS = [
+  ['above 16 times that limit', 160, true, 0],
+  ['five seconds after the joins', 60, true, 5_001],
+  ['for a client that paces its joins', 60, false, 0]
+] as const
+
+for (const [when, count, asksLimit, delayMs] of OVERFLOWS) {
+  test(`they close the connection ${when}`, async (t, clock) => {
+    const { peer, sendAll } = await startJoins(t, count, asksLimit)
+    await clock.advance(delayMs)
+    await sendAll()
+    t.equal((await peer.client.closed).code, 1013)
+  })
+}
