@@ -76,6 +76,20 @@ void t.test('the contract survives in emitted declarations', { skip }, async (t)
   }
 })
 
+void t.test('the declarations of wrappers name no internal file', { skip }, async (t) => {
+  const folder = createFolder(t)
+  for (const name of ['fastify', '@types']) link(join(ROOT, 'node_modules', name), folder, name)
+  link(ROOT, folder, 'fastify-websock')
+  const source = write(join(folder, 'wrappers.mts'), readFixture('wrappers'))
+  const program = createProgram([source], {
+    ...NODE_NEXT, declaration: true, emitDeclarationOnly: true
+  })
+
+  t.equal(findErrors(program, folder), '')
+  t.strictSame(program.emit(program.getSourceFile(source)).diagnostics, [])
+  t.notMatch(readFileSync(join(folder, 'wrappers.d.mts'), 'utf8'), '/dist/')
+})
+
 function createProgram (files: readonly string[], more: ts.CompilerOptions): ts.Program {
   const options: ts.CompilerOptions = {
     strict: true,

@@ -1,4 +1,3 @@
-import type { IfGeneric } from '../../wire/if-generic.ts'
 import type { QueryReference } from '../api-types.ts'
 import { pathOf } from '../api.ts'
 import { recordLoads } from './first-loads.ts'
@@ -62,6 +61,20 @@ type InferenceSites<Primitive, Given> = [Primitive] extends [unknown]
  */
 type SkipToken<Primitive, Given> = NoInfer<Primitive extends symbol ? SymbolIn<Given> : never>
 type SymbolIn<Given> = 0 extends 1 & Given ? never : Given extends symbol ? Given : never
+
+/**
+ * `Resolved`, except that the compiler checks it as `Generic` while `Parameter` still depends on a
+ * type parameter.
+ *
+ * The condition always holds, and its `any` selects the index signature. Until the compiler can
+ * evaluate it, it goes by the constraint of the condition, which leaves out a branch that is `any`.
+ * It is not exported, because the declarations of an app could then neither name nor inline it.
+ */
+type IfGeneric<Parameter, Generic, Resolved> = {
+  generic: Generic
+  [index: number]: Resolved
+  // eslint-disable-next-line @typescript-eslint/no-explicit-any
+}[[Parameter] extends [unknown] ? any : 'generic']
 
 /** Returns the fields of the input that select the page after this one, or null after the last. */
 type NextPage<Input, Output> = (page: Output, pages: Output[]) => Partial<Input> | null | undefined
