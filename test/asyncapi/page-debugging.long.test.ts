@@ -22,10 +22,10 @@ async function connect (page: Page): Promise<void> {
   await page.waitForSelector('.state[data-state=connected]')
 }
 
-async function openConsole (t: Test): Promise<Page> {
+async function openConsole (t: Test, router: Partial<typeof procedures> = procedures): Promise<Page> {
   const { http } = await startServer(t, async (app) => {
     await app.register(asyncapi, { routePrefix: '/docs' })
-    app.get('/ws', { websocketHandler: { procedures } })
+    app.get('/ws', { websocketHandler: { procedures: router } })
   }, { fastify: { forceCloseConnections: true } })
   const { page } = await openPage(t, http('/docs#/channels/ws'))
   await page.setViewportSize({ width: 1400, height: 900 })
@@ -58,6 +58,11 @@ void t.test('lists and describes procedures, and its log follows', options, asyn
   await log.evaluate((list: any) => { list.scrollTop = 0 })
   await call(page, 'list')
   t.equal(await log.evaluate((list: any) => list.scrollTop), 0, 'it stays where it is scrolled')
+})
+
+void t.test('says that a route with only queries sends replies', options, async (t) => {
+  const page = await openConsole(t, { list: procedures.list })
+  t.match(await page.innerText('section:has(h2:text-is("Server to client"))'), 'only the replies')
 })
 
 void t.test('logs in to the kanban route, and calls its procedures', options, async (t) => {

@@ -17,6 +17,7 @@ export function channelView (channel, model) {
   }
   const show = (message) => messageView(message, channel, model, tryIt)
   const { address, title, tags, description, receive, send } = channel
+  const hasReplies = receive.some(({ replies }) => replies?.length > 0)
   const view = h('article.channel', { 'data-tab': 'about' },
     h('div.tabs', { role: 'group', 'aria-label': 'View' },
       tab('about', 'Description'),
@@ -34,7 +35,9 @@ export function channelView (channel, model) {
       h('section',
         h('h2', 'Server to client'),
         send.map(show),
-        send.length === 0 && h('p.quiet', 'This route sends no messages.'))),
+        send.length === 0 && h('p.quiet', hasReplies
+          ? 'This route sends only the replies listed above.'
+          : 'This route sends no messages.'))),
     channelConsole.element)
   return view
 }
