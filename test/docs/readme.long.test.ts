@@ -56,11 +56,12 @@ void t.test('the examples run in an empty folder after the install command', asy
   const [, route = ''] = /```ts timer\n([^]*?)```/.exec(README) ?? []
   const server = readPage('test/docs/fragments/timer.txt').replace('// FRAGMENT', route)
   const counter = await run(server, `
-    const socket = new WebSocket('ws://127.0.0.1:3001/timer/ann?start=40')
-    socket.onmessage = ({ data }) => {
-      console.log(data)
-      socket.send('{"event":"reset"}')
-    }`)
+    import { connect } from 'fastify-websock/client'
+    const client = connect('ws://127.0.0.1:3001/timer/ann?start=40')
+    client.on('time', ({ text }) => {
+      console.log(text)
+      client.send({ event: 'reset' })
+    })`)
   t.match(await counter.prints('ann'), 'ann: 40 s')
   t.match(await counter.prints(' 0 s'), 'ann: 0 s')
 })
