@@ -75,6 +75,12 @@ export class EventLoop {
    */
   now (): number { return this.#detectStall() - this.#totalStallMs }
 
+  /** Returns the total length of all stalls so far, in ms. */
+  totalStallMs (): number {
+    this.#detectStall()
+    return this.#totalStallMs
+  }
+
   /**
    * Returns the length of the last stall in ms, minus the time since it ended. While this is
    * positive, data that clients sent during the stall is arriving in a burst.
@@ -143,13 +149,10 @@ export class StallAwareTimeout {
   readonly #loop: EventLoop
   readonly #task: () => void
   readonly #deadline: number
-  readonly #awaitsData: boolean
   #hasExpired = false
   #timer: NodeJS.Timeout
 
-  /** With `awaitsData`, the task runs one turn late, so that data that arrived in time is read. */
-  constructor (loop: EventLoop, ms: number, task: () => void, { awaitsData = true } = {}) {
-    this.#awaitsData = awaitsData
+  constructor (loop: EventLoop, ms: number, task: () => void) {
     this.#loop = loop
     this.#task = task
     this.#deadline = loop.now() + ms
@@ -163,11 +166,43 @@ export class StallAwareTimeout {
   end (): void {
     if (this.#hasExpired) return this.#task()
     const leftMs = this.#deadline - this.#loop.now()
+    // After the deadline, allow one more turn to read data that arrived in time.
     this.#hasExpired = leftMs <= 0
-    if (this.#hasExpired && !this.#awaitsData) return this.#task()
     // Node 24 prints a TimeoutNegativeWarning for a negative delay.
     this.#timer = setTimeout(end, Math.max(0, leftMs), this)
   }
 }
 
 function end (limit: StallAwareTimeout): void { limit.end() }
+
+/**
+ * The time limit of user code that is cleaning up. Stalls do not count. Unlike `StallAwareTimeout`,
+ * only a stall extends it, so it also expires under an application's fake timers.
+ */
+export class CleanupTimeout {
+  readonly #loop: EventLoop
+  readonly #task: () => void
+  readonly #deadline: number
+  #timer: NodeJS.Timeout
+
+  constructor (loop: EventLoop, ms: number, task: () => void) {
+    this.#loop = loop
+    this.#task = task
+    this.#deadline = loop.now() + ms
+    this.#timer = this.#startTimer(ms)
+  }
+
+  stop (): void { clearTimeout(this.#timer) }
+  /** Lets the process exit while the timeout is pending. */
+  unref (): void { this.#timer.unref() }
+
+  #startTimer (ms: number): NodeJS.Timeout {
+    const loop = this.#loop
+    const earlierStallMs = loop.totalStallMs()
+    return setTimeout(() => {
+      const leftMs = Math.min(loop.totalStallMs() - earlierStallMs, this.#deadline - loop.now())
+      if (leftMs > 0) this.#timer = this.#startTimer(leftMs)
+      else this.#task()
+    }, ms)
+  }
+}

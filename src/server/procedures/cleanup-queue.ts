@@ -1,5 +1,5 @@
 import { FST_WEBSOCK_CALLBACK_TIMEOUT } from '../errors.ts'
-import { StallAwareTimeout } from '../event-loop.ts'
+import { CleanupTimeout } from '../event-loop.ts'
 import type { CallsOwner } from './owner.ts'
 
 /** The cleanups of one call. */
@@ -63,10 +63,10 @@ export class CleanupQueue {
     if (running === undefined) return undefined
     const { io: { loop }, limits: { terminateTimeoutMs: ms } } = this.#connection
     return new Promise<void>((resolve) => {
-      const timeout = new StallAwareTimeout(loop, ms, () => {
+      const timeout = new CleanupTimeout(loop, ms, () => {
         report(new FST_WEBSOCK_CALLBACK_TIMEOUT('a cleanup of call.defer', ms, ''))
         resolve()
-      }, { awaitsData: false })
+      })
       void running.then(() => {
         timeout.stop()
         resolve()

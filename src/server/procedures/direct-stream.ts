@@ -1,4 +1,4 @@
-import { StallAwareTimeout, type EventLoop } from '../event-loop.ts'
+import { CleanupTimeout, type EventLoop } from '../event-loop.ts'
 import type { CallScope } from './call-scope.ts'
 import { isAbort } from './steps.ts'
 import { StreamSource } from './stream-source.ts'
@@ -65,12 +65,12 @@ export class DirectStream {
   /** Closes the source, and rejects if that fails. Waits for at most `terminateTimeoutMs`. */
   async stop (): Promise<void> {
     const { loop, terminateTimeoutMs } = this.#owner
-    let timeout: StallAwareTimeout | undefined
+    let timeout: CleanupTimeout | undefined
     const abandoned = new Promise<void>((resolve) => {
-      timeout = new StallAwareTimeout(loop, terminateTimeoutMs, () => {
+      timeout = new CleanupTimeout(loop, terminateTimeoutMs, () => {
         this.#call.warnOfAbandonedStream()
         resolve()
-      }, { awaitsData: false })
+      })
     })
     try {
       await Promise.race([this.#close(), abandoned])
