@@ -1,6 +1,5 @@
 import t, { type Test } from 'tap'
-import { once } from 'node:events'
-import { setImmediate as turn } from 'node:timers/promises'
+import { setImmediate as turn, setTimeout as delay } from 'node:timers/promises'
 import { connect, type Client } from '../helpers/client.ts'
 import { cut, mutateFrame, mutateHandshake } from '../helpers/fuzz.ts'
 import { FUZZ_SEED, pick, randomFrom, type Random } from '../helpers/random.ts'
@@ -69,9 +68,10 @@ async function attack (t: Teardown, port: number, random: Random): Promise<strin
   if (random(5) === 0) client.socket.resetAndDestroy()
   else client.socket.end()
   const sent = JSON.stringify(bytes.toString('latin1').slice(0, 1000))
-  if (!client.socket.closed) {
-    await once(client.socket, 'close', { signal: AbortSignal.timeout(60_000) })
-      .catch(() => { throw new Error(`TCP does not end after ${sent}`) })
+  // A server that rejects the request without reading all of it ends TCP with a reset.
+  const timeout = delay(60_000, 'timeout', { ref: false })
+  if (await Promise.race([client.ended, timeout]) === 'timeout') {
+    throw new Error(`TCP does not end after ${sent}`)
   }
   const status = client.size === 0 ? 'none' : String(client.status)
   if (!KNOWN.has(status)) throw new Error(`${client.text.slice(0, 300)} for ${sent}`)
