@@ -3,6 +3,7 @@ import type { MessageGroup } from '../connection/requests/protocol.ts'
 import { getOrAdd } from '../maps.ts'
 import { CleanupQueue } from './cleanup-queue.ts'
 import type { BufferedBytes } from './buffered-messages.ts'
+import { EndedStreams } from './ended-streams.ts'
 import { Listeners } from './listeners.ts'
 import type { CallsOwner } from './owner.ts'
 import { Slots } from './slots.ts'
@@ -19,6 +20,7 @@ export class CallResources implements BufferedBytes {
   #subscribers: Map<MessageGroup, ProcedureSubscriber> | undefined
   #listeners: Listeners | undefined
   #cleanups: CleanupQueue | undefined
+  #endedStreams: EndedStreams | undefined
   #streamSlots: Slots | undefined
   #otherSlots: Slots | undefined
   #waitingInputs: WaitingInputs | undefined
@@ -32,6 +34,7 @@ export class CallResources implements BufferedBytes {
     return (this.#listeners ??= new Listeners(this.connection.route.topics))
   }
 
+  get endedStreams (): EndedStreams { return (this.#endedStreams ??= new EndedStreams()) }
   get cleanups (): CleanupQueue { return (this.#cleanups ??= new CleanupQueue(this.connection)) }
 
   /** See `CleanupQueue.start`. */

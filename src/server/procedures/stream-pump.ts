@@ -4,6 +4,7 @@ import { sendOrClose } from '../connection/requests/exchange.ts'
 import { FST_WEBSOCK_STREAM_STALLED } from '../errors.ts'
 import { ProgressTimeout } from '../transport/progress.ts'
 import type { CallScope } from './call-scope.ts'
+import { applyAck, type StreamCounts } from './ended-streams.ts'
 import type { CallsOwner } from './owner.ts'
 import type { StreamSource } from './stream-source.ts'
 
@@ -17,12 +18,11 @@ const BURST_MS = 0.1
 
 /** Sends the messages of one stream, at the speed at which its client consumes them. */
 export class StreamPump {
+  readonly counts: StreamCounts = { sent: 0, acknowledged: 0 }
   readonly #connection: CallsOwner
   readonly #call: PumpedCall
   /** How many messages may be sent beyond those that were acknowledged. */
   readonly #window: number
-  #sent = 0
-  #acknowledged = 0
   /** Undefined until the handler has returned it. */
   #source: StreamSource | undefined
   /** Ends the current wait for the window or for the socket. */
@@ -53,7 +53,7 @@ export class StreamPump {
       const frame = call.procedure.encoder.message(call.ref, value)
       sendOrClose(this.#connection, frame)
       queue.leaveRoom()
-      this.#sent++
+      this.counts.sent++
       if (this.#isWindowFull && !call.hasEnded) await this.#awaitWindow(frame)
       else if (performance.now() >= burstEndsAt) {
         // A generator that awaits nothing would otherwise starve the event loop.
@@ -65,11 +65,8 @@ export class StreamPump {
 
   /** Returns false for an invalid acknowledgement, which is ignored. */
   acknowledge (count: unknown): boolean {
-    if (typeof count !== 'number' || !Number.isInteger(count)) return false
-    if (count <= this.#acknowledged || count > this.#sent) return false
     const wasFull = this.#isWindowFull
-    this.#acknowledged = count
-    this.#connection.tasks.acknowledgements++
+    if (!applyAck(this.counts, count)) return false
     if (wasFull) this.#wake?.()
     return true
   }
@@ -80,7 +77,9 @@ export class StreamPump {
     return this.#source?.close()
   }
 
-  get #isWindowFull (): boolean { return this.#sent - this.#acknowledged >= this.#window }
+  get #isWindowFull (): boolean {
+    return this.counts.sent - this.counts.acknowledged >= this.#window
+  }
 
   #awaitSocket (): Promise<void> {
     const { tasks, transport: { queue } } = this.#connection
