@@ -35,7 +35,8 @@ export function isEmpty (value: unknown): boolean {
 }
 
 function addMark (tree: MarkTree, [key = '', ...rest]: ReadonlyArray<string | number>): void {
-  if (!Object.hasOwn(tree, key)) tree[key] = rest.length === 0 ? 1 : {}
+  // Compatibility (0.6.0): Safari before 15.4 has no `Object.hasOwn`.
+  if (!Reflect.getOwnPropertyDescriptor(tree, key)) tree[key] = rest.length === 0 ? 1 : {}
   const child = tree[key]
   if (typeof child === 'object') addMark(child, rest)
 }

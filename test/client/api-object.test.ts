@@ -159,9 +159,9 @@ void t.test('a call works without Object.hasOwn, as in Safari before 15.4', asyn
   let result: Promise<string>
   try {
     Reflect.set(Object, 'hasOwn', undefined)
-    result = api.notes.find('a')
+    result = api.notes.find({ form: new FormData() })
   } finally {
     Object.hasOwn = hasOwn
   }
-  t.equal(await result, 'real a')
+  t.equal(await result, 'real [object Object]')
 })
