@@ -1,4 +1,5 @@
 import type { Test } from 'tap'
+import { typed } from '../../src/index.ts'
 import { MIB } from '../helpers/memory.ts'
 import { turns } from '../helpers/until.ts'
 import { test } from '../pubsub/frozen-clock.ts'
@@ -43,3 +44,23 @@ for (const [when, count, asksLimit, delayMs] of OVERFLOWS) {
     t.equal((await peer.client.closed).code, 1013)
   })
 }
+
+test('no message follows one that has found no room', async (t) => {
+  const calls: Array<{ send (message: string): void }> = []
+  const row = procedure.join({
+    message: typed<string>(),
+    handler (_input, call) {
+      void call.subscribe('rows')
+      calls.push(call)
+    }
+  })
+  const { peer, websock } = await start(t, { row })
+  peer.send({ $call: 'row', kind: 'join', ref: 1, asksLimit: true })
+  await peer.take(1)
+  const sizes = new Set<number>()
+  peer.client.socket.on('message', (data: Buffer) => sizes.add(data.length))
+  for (let count = 0; count < 160; count++) websock.broadcast('rows', MESSAGE)
+  for (const message of ['lost', 'later']) calls[0]?.send(message)
+  t.equal((await peer.client.closed).code, 1013)
+  t.strictSame([...sizes].map((size) => size > MESSAGE.length), [true], 'only broadcasts')
+})

@@ -211,7 +211,8 @@ export class SendQueue implements BatchWriter, TickTask {
   leaveRoom (maxExtraBytes = Infinity): void {
     const excess = this.#bufferedCost - this.#owner.limits.maxBufferedBytes / 2
     if (excess <= 0 || !this.#open || this.#backlog !== undefined) return
-    if (excess > maxExtraBytes) return
+    // After an overflow, room would let later messages follow the one that was lost.
+    if (excess > maxExtraBytes || this.#hasOverflowed) return
     this.#extraBytes = Math.ceil(excess)
     this.#watchPendingWrites()
   }
