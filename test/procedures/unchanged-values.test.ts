@@ -82,3 +82,34 @@ void t.test('does not warn of an empty collection that a transform converts', as
   })
   t.strictSame([await api.get(), logs], [[{}, {}, {}], []])
 })
+
+void t.test('does not send an inherited member in place of its transformed value', async (t) => {
+  class Account {
+    readonly id = 1
+    get email (): string { return 'ada@example.com' }
+    label (): string { return 'method' }
+  }
+  const output = z.object({ id: z.number(), email: z.string().transform(() => '***') })
+    .transform((account) => ({ ...account, label: 'Ada' }))
+  const { api } = await serve(t, accepting, {
+    get: procedure.query({ output, handler: () => new Account() })
+  })
+  t.strictSame(await api.get(), { id: 1, email: '***', label: 'Ada' })
+})
+
+void t.test('strips a piped root if the validator returns the value as it was', async (t) => {
+  const same = <Value>(value: Value): Value => value
+  const user = z.object({ id: z.number() })
+  const outputs: Record<string, object> = {
+    preprocess: z.preprocess(same, user),
+    nullable: user.nullable().transform(same),
+    union: z.union([z.null(), user]).transform(same),
+    valibotWrapper: v.pipe(v.nullable(v.object({ id: v.number() })), v.check(() => true)),
+    valibotStage: v.pipe(v.any(), v.object({ id: v.number() }))
+  }
+  const procedures = Object.entries(outputs).map(([name, output]) =>
+    [name, procedure.query({ output, handler: () => ({ id: 1, hash: 'secret' }) })])
+  const returning: Compiler = (route) => (value) => accepting(route)(value) === true && { value }
+  const { api } = await serve(t, returning, Object.fromEntries(procedures))
+  for (const name of Object.keys(outputs)) t.strictSame(await api[name](), { id: 1 }, name)
+})

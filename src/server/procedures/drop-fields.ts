@@ -39,6 +39,8 @@ export function dropFields (
     hasDropped ||= !isPlainObject(original) ||
       Object.keys(original).some((key) => parsed[key] === undefined)
     return Object.fromEntries(Object.entries(parsed).flatMap(([key, child]) => {
+      // 0.6.0 sent no inherited getter or method, so its raw value must not appear now.
+      if (key in original && !Object.hasOwn(original, key)) return [[key, child]]
       const kept = reduce(original[key], child, `${path}/${key}`)
       return kept !== undefined || key in original ? [[key, kept]] : []
     }))

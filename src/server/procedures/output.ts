@@ -6,7 +6,7 @@ import type { MessageCompilers } from '../messages/compilers.ts'
 import { withDeclaredSchema } from '../messages/declared-schema.ts'
 import { buildStandardCheck, buildStrip, isStandardSchema } from '../messages/strip.ts'
 import { forbidPromises } from '../messages/zod-callbacks.ts'
-import { buildZodEncode, hasZodCodec, isZodSchema, type ZodSchema } from '../messages/zod.ts'
+import { buildZodEncode, hasZodCodec, isZodSchema } from '../messages/zod.ts'
 import { dropFields, type Parsed } from './drop-fields.ts'
 import { checkValidator, isJsonSchema } from './schema-library.ts'
 import type { Warnings } from './warnings.ts'
@@ -16,6 +16,8 @@ export type Strip = (value: unknown) => unknown
 
 /** The verdict of a validator that accepts a value, but returns none. */
 const ACCEPTED = Symbol('accepted')
+
+const COPYING_TYPES = new Set<unknown>(['object', 'array', 'record', 'tuple'])
 
 const PROBLEMS = {
   unstripped: 'strips nothing, because the validator compiler returns no stripped copy: make it ' +
@@ -81,18 +83,20 @@ function buildStrippingCheck (
 }
 
 /**
- * A transform of the root may change the value in place, which must not happen twice. But after an
- * object or an array schema, it only gets a copy.
+ * A transform of the root may change the value in place, which must not happen twice. But a pipe
+ * with an object or an array schema returns a copy.
  */
 function mayTransformInPlace (schema: object): boolean {
-  if (!isZodSchema(schema)) return 'pipe' in schema && !isCopying(schema)
-  let { def } = schema._zod
-  while (def.type === 'pipe') def = (def.in as ZodSchema)._zod.def
-  return schema._zod.def.type === 'pipe' && !isCopying(def)
+  const isPipe = isZodSchema(schema) ? schema._zod.def.type === 'pipe' : 'pipe' in schema
+  return isPipe && !isCopying(schema)
 }
 
-function isCopying (definition: object): boolean {
-  return 'type' in definition && (definition.type === 'object' || definition.type === 'array')
+/** Looks through the pipes, wrappers and unions of zod and valibot. */
+function isCopying (schema: unknown): boolean {
+  if (typeof schema !== 'object' || schema === null) return false
+  const def = (isZodSchema(schema) ? schema._zod.def : schema) as Readonly<Record<string, unknown>>
+  if (COPYING_TYPES.has(def.type)) return true
+  return [def.in, def.out, def.innerType, def.pipe, def.wrapped, def.options].flat().some(isCopying)
 }
 
 /**
