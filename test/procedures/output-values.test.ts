@@ -193,9 +193,10 @@ void t.test('does not warn of instances from which a JSON Schema reads its value
 void t.test('a transform that changes a result in place runs once', async (t) => {
   const output = z.any().transform((row) => Object.assign(row, { count: row.count + 1 }))
   const { api } = await serve(t, 'zod', {
-    get: procedure.query({ output, handler: () => ({ count: 0 }) })
+    get: procedure.query({ output, handler: () => ({ count: 0 }) }),
+    find: procedure.query({ output: output.nullish(), handler: () => ({ count: 0 }) })
   })
-  t.strictSame(await api.get(), { count: 1 })
+  t.strictSame([await api.get(), await api.find()], [{ count: 1 }, { count: 1 }])
 })
 
 void t.test('points to procedure.stream for a generator as another handler', async (t) => {

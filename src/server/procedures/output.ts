@@ -87,8 +87,15 @@ function buildStrippingCheck (
  * with an object or an array schema returns a copy.
  */
 function mayTransformInPlace (schema: object): boolean {
-  const isPipe = isZodSchema(schema) ? schema._zod.def.type === 'pipe' : 'pipe' in schema
-  return isPipe && !isCopying(schema)
+  return isPipe(schema) && !isCopying(schema)
+}
+
+/** Looks through wrappers, such as `nullable`. */
+function isPipe (schema: unknown): boolean {
+  if (typeof schema !== 'object' || schema === null) return false
+  if (!isZodSchema(schema)) return 'pipe' in schema || isPipe(Reflect.get(schema, 'wrapped'))
+  const { type, innerType } = schema._zod.def
+  return type === 'pipe' || isPipe(innerType)
 }
 
 /** Looks through the pipes, wrappers and unions of zod and valibot. */
