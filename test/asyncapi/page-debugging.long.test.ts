@@ -22,7 +22,9 @@ async function connect (page: Page): Promise<void> {
   await page.waitForSelector('.state[data-state=connected]')
 }
 
-async function openConsole (t: Test, router: Partial<typeof procedures> = procedures): Promise<Page> {
+async function openConsole (
+  t: Test, router: Partial<typeof procedures> = procedures
+): Promise<Page> {
   const { http } = await startServer(t, async (app) => {
     await app.register(asyncapi, { routePrefix: '/docs' })
     app.get('/ws', { websocketHandler: { procedures: router } })
