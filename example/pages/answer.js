@@ -54,7 +54,7 @@ function stream (answer) {
   client.on('text', (chunk) => {
     // An engine without history cannot replay missed text, so dots take its place.
     text = text.slice(0, chunk.from).padEnd(chunk.from, '·') + chunk.text
-    showText(text)
+    showTextSoon(text)
   })
   client.on('question', (message) => {
     document.querySelector('#asked').textContent = message.text
@@ -67,8 +67,13 @@ function stream (answer) {
   client.on('end', ({ failed }) => show({ ...answer, text, end: failed ? 'failed' : 'complete' }))
 }
 
-/** Renders once per frame, because a replay delivers thousands of chunks in a burst. */
 function showText (text) {
   cancelAnimationFrame(frame)
-  frame = requestAnimationFrame(() => { document.querySelector('#text').textContent = text })
+  document.querySelector('#text').textContent = text
+}
+
+/** Renders once per frame, because a replay delivers thousands of chunks in a burst. */
+function showTextSoon (text) {
+  cancelAnimationFrame(frame)
+  frame = requestAnimationFrame(() => showText(text))
 }

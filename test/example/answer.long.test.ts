@@ -41,6 +41,22 @@ void t.test('a question survives a reload, and another page can approve it', {
   t.strictSame(server.logs, [])
 })
 
+void t.test('a finished response has its text while the page draws no frames', {
+  skip: skipWithout('chromium')
+}, async (t) => {
+  const server = await start(t, async function * () {
+    yield 'Three files. '
+    yield 'Gone.'
+  })
+  const { page } = await openPage(t, server.http('/answer'))
+  // As in a background tab.
+  await page.evaluate('requestAnimationFrame = () => 0')
+  await page.fill('#prompt', 'Tidy up!')
+  await page.press('#prompt', 'Enter')
+  await page.waitForSelector('#state >> text=complete')
+  t.equal(await page.textContent('#text'), 'Three files. Gone.')
+})
+
 void t.test('a failed response hides its question, and stays failed after a reload', {
   skip: skipWithout('chromium')
 }, async (t) => {
