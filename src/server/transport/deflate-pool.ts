@@ -66,12 +66,7 @@ export class DeflatePool implements TurnTask {
   }
 
   add (job: DeflateJob): void {
-    const timer = this.#loop.clock.setTimeout(() => {
-      this.#overdue.add(job)
-      // After a stall, the result may be ready. It is read before the end of the turn.
-      this.#scheduleEndOfTurn()
-    }, MAX_WAIT_MS + job.size / SLOW_BYTES_PER_MS)
-    this.#unfinished.set(job, timer)
+    this.#startTimer(job)
     this.#pendingBytes += job.size
     this.#waiting.add(job)
     this.#startNext()
@@ -79,11 +74,7 @@ export class DeflatePool implements TurnTask {
 
   /** Removes a job, whose `onDone` is then not called. A thread that has it still finishes it. */
   cancel (job: DeflateJob): void {
-    const timer = this.#unfinished.get(job)
-    if (timer === undefined) return
-    this.#loop.clock.clearTimeout(timer)
-    this.#unfinished.delete(job)
-    this.#overdue.delete(job)
+    this.#stopTimer(job)
     if (this.#waiting.delete(job)) this.#pendingBytes -= job.size
   }
 
@@ -98,6 +89,23 @@ export class DeflatePool implements TurnTask {
     }
   }
 
+  #startTimer (job: DeflateJob): void {
+    const timer = this.#loop.clock.setTimeout(() => {
+      this.#overdue.add(job)
+      // After a stall, the result may be ready. It is read before the end of the turn.
+      this.#scheduleEndOfTurn()
+    }, MAX_WAIT_MS + job.size / SLOW_BYTES_PER_MS)
+    this.#unfinished.set(job, timer)
+  }
+
+  #stopTimer (job: DeflateJob): void {
+    const timer = this.#unfinished.get(job)
+    if (timer === undefined) return
+    this.#loop.clock.clearTimeout(timer)
+    this.#unfinished.delete(job)
+    this.#overdue.delete(job)
+  }
+
   #scheduleEndOfTurn (): void {
     if (this.#isEndOfTurnScheduled) return
     this.#isEndOfTurnScheduled = true
@@ -110,6 +118,9 @@ export class DeflatePool implements TurnTask {
     if (job === undefined) return
     this.#waiting.delete(job)
     this.#runningJobs++
+    // The thread gets the full time. Otherwise both threads would compress each job of a burst.
+    this.#stopTimer(job)
+    this.#startTimer(job)
     deflateInThreadPool(job.data, job.windowBits, (payload) => {
       this.#runningJobs--
       this.#pendingBytes -= job.size
