@@ -6,7 +6,7 @@ import type { MessageCompilers } from '../messages/compilers.ts'
 import { withDeclaredSchema } from '../messages/declared-schema.ts'
 import { buildStandardCheck, buildStrip, isStandardSchema } from '../messages/strip.ts'
 import { forbidPromises } from '../messages/zod-callbacks.ts'
-import { buildZodEncode, hasZodCodec, isZodSchema } from '../messages/zod.ts'
+import { buildZodEncode, checksOf, hasZodCodec, isOverwrite, isZodSchema } from '../messages/zod.ts'
 import { dropFields, type Parsed } from './drop-fields.ts'
 import { checkValidator, isJsonSchema } from './schema-library.ts'
 import type { Warnings } from './warnings.ts'
@@ -17,7 +17,11 @@ export type Strip = (value: unknown) => unknown
 /** The verdict of a validator that accepts a value, but returns none. */
 const ACCEPTED = Symbol('accepted')
 
-const COPYING_TYPES = new Set<unknown>(['object', 'array', 'record', 'tuple'])
+/** A `lazy` is assumed to copy, because its getter may throw until the app has started. */
+const COPYING_TYPES = new Set<unknown>([
+  'object', 'strict_object', 'loose_object', 'object_with_rest', 'record', 'intersection', 'lazy',
+  'array', 'tuple', 'strict_tuple', 'loose_tuple', 'tuple_with_rest'
+])
 
 const PROBLEMS = {
   unstripped: 'strips nothing, because the validator compiler returns no stripped copy: make it ' +
@@ -87,15 +91,19 @@ function buildStrippingCheck (
  * with an object or an array schema returns a copy.
  */
 function mayTransformInPlace (schema: object): boolean {
-  return isPipe(schema) && !isCopying(schema)
+  return mayTransform(schema) && !isCopying(schema)
 }
 
-/** Looks through wrappers, such as `nullable`. */
-function isPipe (schema: unknown): boolean {
+/** Looks through unions and wrappers, such as `nullable`. */
+function mayTransform (schema: unknown): boolean {
   if (typeof schema !== 'object' || schema === null) return false
-  if (!isZodSchema(schema)) return 'pipe' in schema || isPipe(Reflect.get(schema, 'wrapped'))
-  const { type, innerType } = schema._zod.def
-  return type === 'pipe' || isPipe(innerType)
+  if (!isZodSchema(schema)) {
+    const { wrapped, options } = schema as Readonly<Record<string, unknown>>
+    return 'pipe' in schema || [wrapped, options].flat().some(mayTransform)
+  }
+  const { def } = schema._zod
+  if (def.type === 'pipe' || checksOf(def).some(isOverwrite)) return true
+  return [def.innerType, def.options].flat().some(mayTransform)
 }
 
 /** Looks through the pipes, wrappers and unions of zod and valibot. */
