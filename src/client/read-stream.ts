@@ -16,12 +16,14 @@ const PROGRESS_INTERVAL_MS = 1000
 /** On a slow link, the server may be waiting although the rest of the window has not arrived. */
 const MAX_SILENCE_MS = 10_000
 /**
- * A download is reported this often, if this much has arrived. Behind a proxy, the server's socket
- * shows progress too rarely for a short `stallTimeoutMs`. It is no shorter, because a server of
- * 0.6.0 counts these towards `rateLimit` once it has sent the end of the stream.
+ * A connection reports its downloads this often, if this much has arrived. Behind a proxy, the
+ * server's socket shows progress too rarely for a short `stallTimeoutMs`. It is no shorter, because
+ * a server of 0.6.0 counts these towards `rateLimit` once it has sent the end of the stream.
  */
 const DOWNLOAD_INTERVAL_MS = 500
 const DOWNLOAD_BYTES = 16_384
+/** A stream whose messages arrive within this time is no download, and has probably ended. */
+const MIN_DOWNLOAD_MS = 250
 
 /**
  * Calls a stream when the loop starts. Leaving the loop cancels it. If the connection is lost, the
@@ -58,8 +60,7 @@ class StreamReader implements Receiver {
   #consumed = 0
   #acknowledged = 0
   #acknowledgedAt = performance.now()
-  /** The connection's `receivedBytes` at the latest acknowledgement. */
-  #acknowledgedBytes = 0
+  #firstMessageAt = 0
   /** Set when the call has settled. It has an `error` if the call has failed. */
   #outcome: { error?: unknown } | undefined
   /** Resumes the loop while it waits for a message. */
@@ -104,8 +105,11 @@ class StreamReader implements Receiver {
   receive (message: Fields): void {
     if (message['$to'] !== this.#ref) return
     const isFirst = this.#consumed === 0 && this.#buffer.length === 0
-    // The reply comes last, and the send queue must not wait for it.
-    if (isFirst) this.#target.client.requests.markAnswered(this.#ref)
+    if (isFirst) {
+      this.#firstMessageAt = performance.now()
+      // The reply comes last, and the send queue must not wait for it.
+      this.#target.client.requests.markAnswered(this.#ref)
+    }
     this.#buffer.push(message['$message'])
     this.#wake?.()
   }
@@ -125,7 +129,6 @@ class StreamReader implements Receiver {
       this.#wake?.()
     }
 
-    this.#acknowledgedBytes = client.connection.receivedBytes
     client.receivers.add(this)
     addKeys(client, this, [this.#ref])
     sendCall(this.#target, input, options, fields)
@@ -139,7 +142,8 @@ class StreamReader implements Receiver {
     const ack: WireAck = { $ack: this.#ref, count: this.#consumed }
     this.#acknowledged = this.#consumed
     this.#acknowledgedAt = performance.now()
-    this.#acknowledgedBytes = connection.receivedBytes
+    connection.ackedAt = performance.now()
+    connection.newBytes = 0
     // A valid ack does not count towards the rate limit, so it bypasses the send queue.
     if (connection.openSocket) connection.send(codecs.select(codecs.encode(ack)))
   }
@@ -147,10 +151,13 @@ class StreamReader implements Receiver {
   #isAckDue (): boolean {
     const unacknowledged = this.#consumed - this.#acknowledged
     if (unacknowledged >= this.#window / 2) return true
-    const silentMs = performance.now() - this.#acknowledgedAt
-    const newBytes = this.#target.client.connection.receivedBytes - this.#acknowledgedBytes
-    if (newBytes >= DOWNLOAD_BYTES && silentMs >= DOWNLOAD_INTERVAL_MS) return true
+    const { connection } = this.#target.client
+    const isDownloadDue = connection.newBytes >= DOWNLOAD_BYTES &&
+      performance.now() - connection.ackedAt >= DOWNLOAD_INTERVAL_MS &&
+      performance.now() - this.#firstMessageAt >= MIN_DOWNLOAD_MS
+    if (isDownloadDue) return true
     const isServerWaiting = unacknowledged + this.#buffer.length >= this.#window
-    return silentMs >= (isServerWaiting ? PROGRESS_INTERVAL_MS : MAX_SILENCE_MS)
+    const intervalMs = isServerWaiting ? PROGRESS_INTERVAL_MS : MAX_SILENCE_MS
+    return performance.now() - this.#acknowledgedAt >= intervalMs
   }
 }

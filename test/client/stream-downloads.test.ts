@@ -24,3 +24,39 @@ for (const [title, bytes, counts] of CASES) {
     await stream.return?.()
   })
 }
+
+// A server of 0.6.0 counts the ack of a stream that it has ended towards `rateLimit`.
+void t.test('does not report a stream that starts late and then arrives at once', async (t) => {
+  const { sim, api } = await simulateApi(t)
+  const stream = readStream(api.cards.words, 1)
+  let next = stream.next()
+  const { ref } = lastCall(sim)
+  await sim.clock.advance(600)
+  for (let index = 0; index < 3; index++) {
+    sim.socket.push({ $to: ref, $message: 'x'.repeat(20_000) })
+    await next
+    next = stream.next()
+    await sim.settle()
+  }
+  t.strictSame(sentValues(sim, 'count'), [])
+  await stream.return?.()
+})
+
+void t.test('reports parallel downloads no more often than one', async (t) => {
+  const { sim, api } = await simulateApi(t)
+  const downloads = Array.from({ length: 4 }, () => {
+    const stream = readStream(api.cards.words, 1)
+    return { stream, next: stream.next(), ref: lastCall(sim).ref }
+  })
+  for (let index = 0; index < 5; index++) {
+    await sim.clock.advance(250)
+    for (const download of downloads) {
+      sim.socket.push({ $to: download.ref, $message: 'x'.repeat(20_000) })
+      await download.next
+      download.next = download.stream.next()
+      await sim.settle()
+    }
+  }
+  t.strictSame(sentValues(sim, 'count'), [2, 4])
+  for (const { stream } of downloads) await stream.return?.()
+})
