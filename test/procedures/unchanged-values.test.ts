@@ -113,3 +113,22 @@ void t.test('strips a piped root if the validator returns the value as it was', 
   const { api } = await serve(t, returning, Object.fromEntries(procedures))
   for (const name of Object.keys(outputs)) t.strictSame(await api[name](), { id: 1 }, name)
 })
+
+void t.test('sends a value that a transform would turn into undefined or a Set', async (t) => {
+  const text = z.string().nullable().transform((value) => value || undefined)
+  const toSet = <Item>(items: Item[]): Set<Item> => new Set(items)
+  const output = z.object({
+    missing: text,
+    empty: text,
+    list: z.array(text),
+    tags: z.array(z.object({ id: z.number() })).transform(toSet),
+    hash: z.string().optional().transform(() => undefined)
+  })
+  const sent = { missing: null, empty: '', list: [null, 'a'], tags: [{ id: 1 }] }
+  const row = { ...sent, tags: [{ id: 1, owner: 'secret' }], hash: 'secret' }
+  const { api, logs } = await serve(t, accepting, {
+    get: procedure.query({ output, handler: () => row })
+  })
+  t.strictSame(await api.get(), sent)
+  t.strictSame(warningsOf(logs), ['get output/missing'])
+})

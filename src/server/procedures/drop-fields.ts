@@ -1,4 +1,4 @@
-import { isDate } from 'node:util/types'
+import { isDate, isSet } from 'node:util/types'
 import { isPlainObject } from '../foreign-value.ts'
 
 type Fields = Readonly<Record<string, unknown>>
@@ -24,15 +24,19 @@ export function dropFields (
   let untransformed: string | undefined
   let hasDropped = false
   const reduce = (original: unknown, parsed: unknown, path: string): unknown => {
-    if (Object.is(original, parsed) || parsed === undefined) return parsed
+    if (Object.is(original, parsed)) return parsed
+    // A transform to undefined drops a field, unless it has no content to hide.
+    if (parsed === undefined && original !== null && original !== '') return undefined
     if (!isObject(original) || isDate(original)) {
       const isSameDate = isDate(original) && isDate(parsed) && +original === +parsed
       if (!isSameDate) untransformed ??= path
       return original
     }
     if (Array.isArray(original)) {
-      if (!Array.isArray(parsed) || parsed.length !== original.length) return parsed
-      return parsed.map((item, index) => reduce(original[index], item, `${path}/${index}`))
+      if (isSet(parsed)) untransformed ??= path
+      const items = isSet(parsed) ? [...parsed] : parsed
+      if (!Array.isArray(items) || items.length !== original.length) return items
+      return items.map((item, index) => reduce(original[index], item, `${path}/${index}`))
     }
     if (!isPlainObject(parsed)) return parsed
     // An instance, such as a Map, may hold more than its keys show.
