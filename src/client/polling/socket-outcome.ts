@@ -1,6 +1,6 @@
 import { STABLE_CONNECTION_MS } from '../backoff.ts'
 import { ABNORMAL } from '../close-causes.ts'
-import { ON_TIMEOUT } from '../trial.ts'
+import { ON_TIMEOUT } from '../fallback-symbols.ts'
 import type { WebSocketLike } from '../types.ts'
 import { readUpgradeStatus, type SocketErrorEvent } from '../upgrade-status.ts'
 

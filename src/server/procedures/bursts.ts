@@ -21,5 +21,5 @@ export function acceptsBursts ({ rateLimit, maxTasks, slowPeer }: CallsOwner['li
  */
 export function makeRoomForBurst ({ limits, transport }: CallsOwner, joinStartedAt: number): void {
   if (performance.now() - joinStartedAt > BURST_MS) return
-  transport.queue.leaveRoom(limits.maxBufferedBytes * BURST_FACTOR)
+  transport.queue.extendBufferLimit(limits.maxBufferedBytes * BURST_FACTOR)
 }

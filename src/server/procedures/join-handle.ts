@@ -16,7 +16,7 @@ import { broadcastTagOf } from './broadcast-tag.ts'
 import { makeRoomForBurst } from './bursts.ts'
 import type { CallScope } from './call-scope.ts'
 import type { JoinMethods } from './context.ts'
-import { OwnCode, type OwnCodeRunner } from './own-code.ts'
+import { JoinCallbacks, type JoinCallbackRunner } from './join-callbacks.ts'
 import type { CallResources } from './resources.ts'
 import { FOLLOWERS, RESOLVED, type ProcedureSubscriber } from './subscriber.ts'
 import type { UpdatedJoin } from './topic-updates.ts'
@@ -33,7 +33,7 @@ const NOT_FOLLOWED: Followed = { recovered: false, position: '' }
 const MAX_IMMEDIATE_UPDATES = 16
 
 /** Implements what `call` has in addition in a join's handler. Created when that handler starts. */
-export class JoinHandle implements JoinMethods, OwnCodeRunner, UpdatedJoin {
+export class JoinHandle implements JoinMethods, JoinCallbackRunner, UpdatedJoin {
   readonly #call: JoiningCall
   readonly #resources: CallResources
   readonly #subscriber: ProcedureSubscriber
@@ -44,7 +44,7 @@ export class JoinHandle implements JoinMethods, OwnCodeRunner, UpdatedJoin {
   #updateCount = 0
   readonly #startedAt = performance.now()
   /** Exists only while that code runs, because a join can last for hours. */
-  #ownCode: OwnCode | undefined
+  #callbacks: JoinCallbacks | undefined
 
   constructor (call: JoiningCall, resources: CallResources, since: string) {
     this.#call = call
@@ -76,9 +76,9 @@ export class JoinHandle implements JoinMethods, OwnCodeRunner, UpdatedJoin {
   /** Resolves when the stored messages of its kept topic are sent. Undefined without one. */
   flushHistory (): Promise<void> | undefined { return this.#cursor?.flush() }
 
-  runOwnCode (code: () => unknown): unknown {
-    this.#ownCode ??= new OwnCode(() => { this.#ownCode = undefined })
-    return this.#ownCode.run(code)
+  runCallback (code: () => unknown): unknown {
+    this.#callbacks ??= new JoinCallbacks(() => { this.#callbacks = undefined })
+    return this.#callbacks.run(code)
   }
 
   encodeTopics (): OutgoingFrame | undefined {
@@ -135,7 +135,7 @@ export class JoinHandle implements JoinMethods, OwnCodeRunner, UpdatedJoin {
     try {
       return call.procedure.encoder.message(call.ref, message)
     } catch (err) {
-      if (this.#ownCode?.isRunning === true) throw err
+      if (this.#callbacks?.isRunning === true) throw err
       const { connection } = this.#resources
       connection.telemetry.callbackFailed('call.send', err, connection, call.procedure.path)
       call.logThrottled('error', { err }, 'a message of `call.send` cannot be sent, and is skipped')

@@ -52,7 +52,7 @@ export class StreamPump {
       if (call.hasEnded || done === true) return
       const frame = call.procedure.encoder.message(call.ref, value)
       sendOrClose(this.#connection, frame)
-      queue.leaveRoom()
+      queue.extendBufferLimit()
       this.counts.sent++
       if (this.#isWindowFull && !call.hasEnded) await this.#awaitWindow(frame)
       else if (performance.now() >= burstEndsAt) {

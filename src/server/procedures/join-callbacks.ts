@@ -1,9 +1,9 @@
 import { randomUUID } from 'node:crypto'
 import { isThenable } from '../foreign-value.ts'
 
-/** A join, which runs its handler and its listeners through an `OwnCode`. */
-export interface OwnCodeRunner {
-  runOwnCode (code: () => unknown): unknown
+/** A join, which runs its handler and its listeners through `JoinCallbacks`. */
+export interface JoinCallbackRunner {
+  runCallback (code: () => unknown): unknown
 }
 
 /**
@@ -14,7 +14,7 @@ export interface OwnCodeRunner {
  * context. What tells the two apart is V8's async stack trace, which lists the functions that await
  * the running code. It is read only after a mistake.
  */
-export class OwnCode {
+export class JoinCallbacks {
   /** How many calls of `run` are on the stack. */
   #depth = 0
   /** How many of their promises are pending. */

@@ -26,7 +26,7 @@ const GENERATOR: Loss = ['generator', 'is a generator, which never runs: use `pr
  * The encoders show it what is not plain data. It searches for the field only when it logs a
  * warning.
  */
-export class Losses {
+export class UnsendableValues {
   readonly #warnings: Warnings
   readonly #isJson: boolean
   /** The first value of each kind that has been observed since the last `report`. */
