@@ -17,20 +17,20 @@ const CLIENT = join(PACKAGE, 'dist/client/index.mjs')
 /** The pages of the manual that are also served as Markdown. */
 const MANUAL = ['index.md', 'getting-started/tutorial.md', 'guides/procedures.md']
 
-/** The source files that the pages link to. */
-const SOURCES = [
-  'answer.ts',
-  'answer-writer.ts',
-  'ask.ts',
-  'chat.ts',
-  'chat-topics.ts',
-  'connection-timer/connection-timer.ts',
-  'gossip/README.md',
-  'gossip/gossip.ts',
-  'gossip/protocol.ts',
-  'model.ts',
-  'rooms.ts'
-]
+/** The source files that the pages link to, by their URL below `/code/`. */
+const SOURCES = {
+  'answer.ts': 'answer/answer.ts',
+  'answer-writer.ts': 'answer/answer-writer.ts',
+  'ask.ts': 'answer/ask.ts',
+  'model.ts': 'answer/model.ts',
+  'chat.ts': 'chat/chat.ts',
+  'chat-topics.ts': 'chat/chat-topics.ts',
+  'rooms.ts': 'chat/rooms.ts',
+  'connection-timer/connection-timer.ts': 'connection-timer/connection-timer.ts',
+  'gossip/README.md': 'gossip/README.md',
+  'gossip/gossip.ts': 'gossip/gossip.ts',
+  'gossip/protocol.ts': 'gossip/protocol.ts'
+}
 
 /** The version of the package. */
 export const { version } = require('fastify-websock/package.json') as { version: string }
@@ -55,7 +55,9 @@ export const pages: FastifyPluginAsync<{ folder: string }> = async (app, { folde
   files.set('client.js', readFileSync(CLIENT))
   for (const name of files.keys()) serve(`/pages/${name}`, name)
 
-  for (const name of SOURCES) serveAsText(app, `/code/${name}`, join(folder, '..', name))
+  for (const [name, path] of Object.entries(SOURCES)) {
+    serveAsText(app, `/code/${name}`, join(folder, '..', path))
+  }
   for (const name of MANUAL) serveAsText(app, `/manual/${name}`, join(PACKAGE, 'docs', name))
   await app.register(manual, { layout: readFileSync(join(folder, 'layout.html'), 'utf8') })
   serve('/', 'index.html')

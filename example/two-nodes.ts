@@ -3,11 +3,11 @@ import { once } from 'node:events'
 import { join } from 'node:path'
 import Fastify from 'fastify'
 import websock from 'fastify-websock'
-import { chat } from './chat.ts'
+import { chat } from './chat/chat.ts'
+import { rooms } from './chat/rooms.ts'
 import { hasHistory, openEngine } from './engine.ts'
 import { firstSignal } from './first-signal.ts'
 import { pages } from './pages.ts'
-import { rooms } from './rooms.ts'
 
 // Runs one chat on two processes with a port each: `npm run two-nodes`. REDIS_URL, NATS_URL or
 // POSTGRES_URL connects them through a broker.

@@ -13,7 +13,7 @@ type Model = (prompt: string, signal: AbortSignal, confirm: Confirm) => AsyncIte
 
 function start (t: Teardown, model: Model): Promise<TestServer> {
   const folder = join(__dirname, '../../example/pages')
-  return startPlugin(t, 'answer', {
+  return startPlugin(t, 'answer/answer', {
     options: { model },
     prepare: (app) => app.register(loadPlugin('pages'), { folder })
   })

@@ -15,7 +15,9 @@ function createCluster (t: Teardown, generate: Model, hasHistory = true) {
   const cluster = {
     runs: 0,
     startNode: () =>
-      startPlugin(t, 'answer', { options: { model }, websock: { engine: network.createEngine() } })
+      startPlugin(t, 'answer/answer', {
+        options: { model }, websock: { engine: network.createEngine() }
+      })
   }
   function model (_prompt: string, signal: AbortSignal, confirm: Confirm) {
     cluster.runs++
@@ -172,7 +174,7 @@ void t.test('approval: a shutdown abandons the question without running the tool
 })
 
 void t.test('approval: no decision within 30 minutes is a denial', async (t) => {
-  const { ask } = require('../../example/dist/ask.js')
+  const { ask } = require('../../example/dist/answer/ask.js')
   const { app } = await createCluster(t, askFirst).startNode()
   const sent: object[] = []
   const send = async (message: object) => sent.push(message)

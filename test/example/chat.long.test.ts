@@ -17,7 +17,7 @@ async function skipTo (client: Client, fields: object): Promise<void> {
 }
 
 void t.test('does not report a user as having left and joined at each reconnect', async (t) => {
-  const { app, url } = await startPlugin(t, 'chat')
+  const { app, url } = await startPlugin(t, 'chat/chat')
   const bob = await connect(t, url('/ws/chat/lobby?nick=bob'))
   for (let connection = 0; connection < 3; connection++) {
     const ann = await connect(t, url('/ws/chat/lobby?nick=ann'))
@@ -37,7 +37,9 @@ for (const hasHistory of [true, false]) {
 
   void t.test(`acknowledges a message only after a broker outage, ${engine}`, async (t) => {
     const network = createNetwork(hasHistory)
-    const startNode = () => startPlugin(t, 'chat', { websock: { engine: network.createEngine() } })
+    const startNode = () => startPlugin(t, 'chat/chat', {
+      websock: { engine: network.createEngine() }
+    })
     const [one, two] = [await startNode(), await startNode()]
     const bob = await connect(t, two.url('/ws/chat/lobby?nick=bob'))
     const ann = openClient(t, one.url('/ws/chat/lobby?nick=ann'))

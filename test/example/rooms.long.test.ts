@@ -27,7 +27,7 @@ function joinLobby (procedure: any): Promise<{ result: unknown, messages: any[] 
 }
 
 void t.test('a visitor without a name can use a join, a query and a stream', async (t) => {
-  const api = openApi(t, await startPlugin(t, 'rooms', WITH_HISTORY))
+  const api = openApi(t, await startPlugin(t, 'chat/rooms', WITH_HISTORY))
 
   t.strictSame((await joinLobby(api.enter)).result, ['guest'])
   t.strictSame(await api.members(LOBBY), ['guest'])
@@ -37,7 +37,7 @@ void t.test('a visitor without a name can use a join, a query and a stream', asy
 })
 
 void t.test('sends presence as changes, and ignores the second tab of a user', async (t) => {
-  const server = await startPlugin(t, 'rooms', WITH_HISTORY)
+  const server = await startPlugin(t, 'chat/rooms', WITH_HISTORY)
   const { messages } = await joinLobby(openApi(t, server, '?nick=ann').enter)
   const tabs = [1, 2].map(() => openClient(t, server.url('/ws/rooms?nick=bob')))
   for (const tab of tabs) await joinLobby((createApi(tab) as any).enter)
@@ -49,7 +49,7 @@ void t.test('sends presence as changes, and ignores the second tab of a user', a
 })
 
 void t.test('stores a retried message once, and replays it to a later visitor', async (t) => {
-  const api = openApi(t, await startPlugin(t, 'rooms', WITH_HISTORY))
+  const api = openApi(t, await startPlugin(t, 'chat/rooms', WITH_HISTORY))
   for (const text of ['one', 'one', 'two']) await api.say({ ...LOBBY, text }, { ref: text })
 
   const { messages } = await joinLobby(api.watch)
@@ -59,7 +59,7 @@ void t.test('stores a retried message once, and replays it to a later visitor', 
 
 void t.test('without history, delivers live messages and fails during an outage', async (t) => {
   const network = createNetwork(false)
-  const startNode = () => startPlugin(t, 'rooms', {
+  const startNode = () => startPlugin(t, 'chat/rooms', {
     options: { hasHistory: false },
     websock: { engine: network.createEngine() }
   })

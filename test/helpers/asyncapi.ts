@@ -22,10 +22,10 @@ export async function describe (
 
 export async function exampleRoutes (app: App): Promise<void> {
   await app.register(require(join(EXAMPLE, 'connection-timer/connection-timer.js')).connectionTimer)
-  await app.register(require(join(EXAMPLE, 'chat.js')).chat)
+  await app.register(require(join(EXAMPLE, 'chat/chat.js')).chat)
   await app.register(require(join(EXAMPLE, 'echo.js')).echo)
   await app.register(require(join(EXAMPLE, 'stream.js')).stream)
-  await app.register(require(join(EXAMPLE, 'answer.js')).answer)
+  await app.register(require(join(EXAMPLE, 'answer/answer.js')).answer)
   await app.register(require(join(EXAMPLE, 'gossip/gossip.js')).gossip, { games: [] })
 }
 

@@ -3,8 +3,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 const MS_PER_WORD = 90
 
 const EXPLANATION = [
-  'I am not a real model. I am a generator in example/model.ts, with one response for every ' +
-    'prompt.',
+  'I am not a real model. I am a generator in example/answer/model.ts, with one response for ' +
+    'every prompt.',
   'Reload this page while I write, go offline, or close the browser and open it again. The text ' +
     'will be complete, and I will have run only once.',
   'That works because I run independently of your connection. Each word goes to a topic that ' +
