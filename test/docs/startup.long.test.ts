@@ -4,12 +4,11 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { transform } from 'esbuild'
 import t from 'tap'
+import { fillFragment } from './fragment.ts'
 import { PACKED_PAGES, readPage, ROOT } from './pages.ts'
 
 // A route that compiles can still be rejected at startup, for example because its schema and its
 // handler disagree. So this test starts the app of every block that is marked `ts app`.
-
-const FRAGMENT = readPage('test/docs/fragments/app.txt').replace('logger: true', '')
 
 void t.test('the routes shown in the manual start', async (t) => {
   // The folder is inside the repository, so that the blocks can import its packages.
@@ -19,7 +18,7 @@ void t.test('the routes shown in the manual start', async (t) => {
   t.ok(blocks.length >= 15, `${blocks.length} blocks are found`)
 
   for (const { name, text } of blocks) {
-    const source = `${FRAGMENT.replace('// FRAGMENT', () => text)}
+    const source = `${fillFragment('app', text).replace('logger: true', '')}
       await app.ready()
       await app.close()`
     const { code } = await transform(source, { loader: 'ts', format: 'esm' })
