@@ -1,8 +1,10 @@
 import { spawn } from 'node:child_process'
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import Fastify from 'fastify'
 import t from 'tap'
+import { openPage, skipWithout } from '../helpers/browser.ts'
 import { refused } from '../helpers/client.ts'
 import { startProgram } from '../helpers/example.ts'
 import { lockedVersionOf, runNpm } from '../helpers/npm.ts'
@@ -13,6 +15,7 @@ import { namedBlocksOf, readPage } from './pages.ts'
 
 const README = readPage('README.md')
 const QUICK_START = readPage('docs/getting-started/quick-start.md')
+const CLIENT_FILE = 'fastify-websock/dist/client/index.mjs'
 const TSX_VERSION = '4.23.16'
 /** What `npx tsx` runs, in one process that a test can kill. Node 20 needs the flag. */
 const TSX = ['--import', 'tsx', ...'WebSocket' in globalThis ? [] : ['--experimental-websocket']]
@@ -52,6 +55,20 @@ void t.test('the examples run in an empty folder after the install command', asy
   while (later > earlier && later < 60_000) [earlier, later] = [later, await nextMs()]
   t.ok(later <= earlier, 'the reset restarts the time')
   t.equal((await refused(`ws://127.0.0.1:${timer.port}/timer/admin`)).status, 403)
+
+  await t.test('the page shows the time', { skip: skipWithout('chromium') }, async (t) => {
+    const html = blockOf(QUICK_START, 'index.html')
+      .replace('localhost:3001', `127.0.0.1:${timer.port}`)
+      .replace('fastify-websock/client', './client.mjs')
+    const client = await readFile(join(project, 'node_modules', CLIENT_FILE))
+    const site = Fastify({ forceCloseConnections: true })
+    t.teardown(() => site.close())
+    site.get('/', (_request, reply) => reply.type('text/html').send(html))
+    site.get('/client.mjs', (_request, reply) => reply.type('text/javascript').send(client))
+
+    const { page } = await openPage(t, await site.listen({ host: '127.0.0.1', port: 0 }))
+    t.match(await page.getByText(/\d+ ms/).textContent(), /^\d+ ms$/)
+  })
 
   const [, route = ''] = /```ts timer\n([^]*?)```/.exec(README) ?? []
   const server = readPage('test/docs/fragments/timer.txt').replace('// FRAGMENT', route)
