@@ -32,6 +32,7 @@ export class PendingQuestions {
   #askedAfter = -1
   /** The error that every request rejects with once the connection is closing. */
   #closedError: Error | undefined
+  #hasEnded = false
 
   constructor (connection: QuestionsOwner) {
     this.#connection = connection
@@ -54,7 +55,7 @@ export class PendingQuestions {
   async ask (question: unknown, limits: AskLimits, remoteRef?: string): Promise<unknown> {
     const { ending, limits: { maxTasks }, mailbox, route } = this.#connection
     if (ending) this.end()
-    if (this.#closedError !== undefined) throw this.#closedError
+    if (this.#hasEnded) throw this.#closedError
     const ref = remoteRef ?? this.#questions.createRef(this.#prefix)
     const message = putRef(question, ref)
     const frame = route.questions.encode(message, ref)
@@ -94,8 +95,12 @@ export class PendingQuestions {
   /** Rejects all pending and future requests, because the connection is closing. */
   end (): void {
     const error = (this.#closedError ??= new FST_WEBSOCK_NO_ANSWER('its connection has ended'))
+    this.#hasEnded = true
     this.#questions.end(() => { throw error })
   }
+
+  /** Accepts requests again after `end`, because a shutdown is handling another message. */
+  reopen (): void { this.#hasEnded = false }
 
   /** Whether `error` is the rejection from `end`, which does not count as a handler failure. */
   isClosedError (error: unknown): boolean {
