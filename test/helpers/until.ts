@@ -36,11 +36,16 @@ export function gate (): { opened: Promise<void>, open: () => void } {
   return { opened, open }
 }
 
-/** Collects these process events, such as `warning`, until the test ends. */
+/** Collects these process events until the test ends. A collected `warning` is not printed. */
 export function watchProcess (t: Teardown, ...events: string[]): Error[] {
   const seen: Error[] = []
   const see = (error: Error): void => { seen.push(error) }
+  const printers = events.includes('warning') ? process.listeners('warning') : []
+  for (const printer of printers) process.off('warning', printer)
   for (const event of events) process.on(event, see)
-  t.teardown(() => { for (const event of events) process.off(event, see) })
+  t.teardown(() => {
+    for (const event of events) process.off(event, see)
+    for (const printer of printers) process.on('warning', printer)
+  })
   return seen
 }

@@ -1,0 +1,42 @@
+'use strict'
+
+const { readFileSync } = require('node:fs')
+const { dirname } = require('node:path')
+
+/** Larger groups save little more, and leave cores idle at the end of a run. */
+const MAX_GROUP_SIZE = 16
+/** A test file whose text matches one of these runs in a process of its own. */
+const NEEDS_OWN_PROCESS = [
+  /^\/\/ Needs its own process: /m,
+  // What other files have left on the heap would distort a measurement.
+  /helpers\/memory\.ts'/,
+  // These act on the whole process until it exits.
+  /^process\.on\(/m,
+  /'@(opentelemetry|sentry)\//
+]
+
+/**
+ * Splits test files into `groups`, each from one folder, and those that run `alone`. Loading tap,
+ * Fastify and `src/` takes longer than most test files, and a group does it once.
+ */
+function groupTests (files) {
+  const alone = files.filter(needsOwnProcess)
+  const sharing = files.filter((file) => !alone.includes(file))
+  const folders = [...new Set(sharing.map(dirname))]
+  const groups = folders
+    .flatMap((folder) => splitEvenly(sharing.filter((file) => dirname(file) === folder)))
+  return { groups, alone }
+}
+
+function needsOwnProcess (file) {
+  const text = readFileSync(file, 'utf8')
+  return NEEDS_OWN_PROCESS.some((pattern) => pattern.test(text))
+}
+
+function splitEvenly (files) {
+  const count = Math.ceil(files.length / MAX_GROUP_SIZE)
+  const size = Math.ceil(files.length / count)
+  return Array.from({ length: count }, (_, index) => files.slice(index * size, (index + 1) * size))
+}
+
+module.exports = { groupTests }
