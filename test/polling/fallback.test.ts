@@ -9,6 +9,7 @@ import {
   buildApp, echo, listen, startRoute, type App, type TestServer
 } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
+import { SkippingClock } from '../pubsub/kept-helpers.ts'
 import { dial, startPolling, type Recorded } from './helpers.ts'
 import { Proxy } from './proxy.ts'
 
@@ -44,9 +45,13 @@ void t.test('on a good network, the client makes no HTTP request', async (t) => 
 
 for (const upgrades of ['reject', 'cut after the 101', 'never answer'] as const) {
   void t.test(`falls back behind a proxy whose policy is: ${upgrades}`, async (t) => {
+    const clock = new SkippingClock(t)
+    const connectTimeoutMs = 60_000
     const { proxy } = await startBehindProxy(t, upgrades)
     const { client, messages, opened, Socket } =
-      dialWithFallback(t, `${proxy.url}/?ticket=secret`, { connectTimeoutMs: 500 })
+      dialWithFallback(t, `${proxy.url}/?ticket=secret`, { connectTimeoutMs })
+    await until(() => proxy.seen.includes('upgrade'))
+    if (upgrades === 'never answer') await clock.advance(connectTimeoutMs)
     await until(() => Socket.transport === 'polling')
     await opened()
     client.send({ text: 'hello' })

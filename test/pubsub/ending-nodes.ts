@@ -4,6 +4,7 @@ import { countUp } from '../../src/testing/engines/node.ts'
 import { connect, type Client } from '../helpers/client.ts'
 import { startServer, type Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
+import type { FrozenClock } from './frozen-clock.ts'
 import type { CreateEngine } from './two-nodes.ts'
 
 interface Line { n: number, text?: string }
@@ -52,11 +53,18 @@ async function readToEnd (client: Client): Promise<{ numbers: number[], end: unk
   }
 }
 
-/** Runs the tests of `revoke` and `endJoins` that two nodes must pass with every engine. */
-export async function testEndings (t: Test, createEngine: CreateEngine): Promise<void> {
+/**
+ * Runs the tests of `revoke` and `endJoins` that two nodes must pass with every engine. With a
+ * frozen `clock`, time passes only while the nodes start.
+ */
+export async function testEndings (
+  t: Test, createEngine: CreateEngine, clock?: FrozenClock
+): Promise<void> {
   const nodes = [await startNode(t, await createEngine()), await startNode(t, await createEngine())]
   const [{ websock }] = nodes as [typeof nodes[0]]
-  await Promise.all(nodes.map((node) => node.websock.engineReady()))
+  const ready = Promise.all(nodes.map((node) => node.websock.engineReady()))
+  await clock?.runUntilSettled(ready)
+  await ready
   const joinBoth = (path: keyof typeof procedures, name: string): Promise<Client[]> =>
     Promise.all(nodes.map((node) => node.join(path, name)))
   // Engines may carry large messages in another way than small ones.

@@ -1,8 +1,8 @@
-import t from 'tap'
 import type { Engine } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { turns } from '../helpers/until.ts'
 import { testEndings } from './ending-nodes.ts'
+import { test } from './frozen-clock.ts'
 
 /** Delays the calls for kept topics, so that a call for any other topic would overtake them. */
 function delayed<Args extends [string, ...any[]], Result> (
@@ -22,11 +22,9 @@ const ENGINES: Readonly<Record<string, (engine: any) => Engine>> = {
   'no log': (engine) => ({ ...engine, log: undefined, publish: delayed(engine.publish) })
 }
 
-t.jobs = 3
-
 for (const [name, wrap] of Object.entries(ENGINES)) {
-  void t.test(`an engine with ${name}, whose kept topics are slow`, async (t) => {
+  test(`an engine with ${name}, whose kept topics are slow`, async (t, clock) => {
     const network = new MemoryNetwork({ log: true })
-    await testEndings(t, () => wrap(network.createEngine()))
+    await testEndings(t, () => wrap(network.createEngine()), clock)
   })
 }
