@@ -5,7 +5,10 @@ import { isRequest } from './requests.mjs'
 import { sample } from './sample.mjs'
 import { showSchema } from './schema.mjs'
 
-/** Renders a channel's description and its console. On narrow screens they are two tabs. */
+/**
+ * Renders a channel's description and its console. On narrow screens they are two tabs.
+ * `reveal` scrolls to the message with a key, and suggests it to the console.
+ */
 export function channelView (channel, model) {
   const channelConsole = new Console(channel, model)
   const select = (name) => { view.dataset.tab = name }
@@ -39,7 +42,16 @@ export function channelView (channel, model) {
           ? 'This route sends only the replies listed above.'
           : 'This route sends no messages.'))),
     channelConsole.element)
-  return view
+  const reveal = (key) => {
+    const message = [...view.querySelectorAll('[data-key]')]
+      .find(({ dataset }) => dataset.key === key)
+    if (message === undefined) return
+    message.open = true
+    select('about')
+    message.scrollIntoView({ block: 'start' })
+    if (message.dataset.action === 'receive') channelConsole.suggest(key)
+  }
+  return { element: view, reveal }
 }
 
 /** Renders the path parameters, query, headers and security of the upgrade request. */

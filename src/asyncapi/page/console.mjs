@@ -114,6 +114,13 @@ export class Console {
     this.#editor.focus()
   }
 
+  /** Selects a message by its key, unless that would discard unsent changes. */
+  suggest (key) {
+    if (this.#isEdited || key === this.#picker.value) return
+    this.#picker.value = key
+    this.#fill(0)
+  }
+
   // ── the connection
 
   #open () {
@@ -188,6 +195,7 @@ export class Console {
     const prepared = parse(this.#editor.value)?.value
     if (!isObject(prepared)) return
     this.#editor.value = JSON.stringify({ ...prepared, ref: question.ref }, null, 2)
+    this.#isEdited = true
     this.#validate()
   }
 

@@ -26,6 +26,10 @@ async function start () {
     show()
     byId('main').focus({ preventScroll: true })
   })
+  // A link to the current hash fires no `hashchange`, but the console may have moved on since.
+  byId('results').addEventListener('click', ({ target }) => {
+    if (target.getAttribute('href') === location.hash) show()
+  })
   show()
 }
 
@@ -42,14 +46,8 @@ function showHash (model, views) {
   // Views are cached, so that a connection stays open while the user visits another view.
   if (!views.has(id)) views.set(id, channelView(channel, model))
   const view = views.get(id)
-  main.replaceChildren(view)
-  const message = [...view.querySelectorAll('[data-key]')]
-    .find(({ dataset }) => dataset.key === key)
-  if (message !== undefined) {
-    message.open = true
-    view.dataset.tab = 'about'
-    message.scrollIntoView({ block: 'start' })
-  }
+  main.replaceChildren(view.element)
+  view.reveal(key)
 }
 
 function overview ({ document: { info, servers = {} }, channels, schemas }) {
