@@ -10,6 +10,8 @@ interface KickOptions {
 }
 
 const User = Type.Object({ user: Type.String({ minLength: 1, maxLength: 64 }) })
+const Say = Type.Object({ text: Type.String({ maxLength: 2000 }) })
+const Said = Type.Object({ user: Type.String(), text: Type.String() })
 const BANNED = [4001, 'banned'] as const
 
 const connectionsOf = (user: string) => topic<{ Info: 'banned' }>(`user ${user}`)
@@ -17,7 +19,10 @@ const connectionsOf = (user: string) => topic<{ Info: 'banned' }>(`user ${user}`
 /** `PUT /bans/:user` closes every connection of that user, on any node, and rejects new ones. */
 export const kick: FastifyPluginAsyncTypebox<KickOptions> = async (app, { bans }) => {
   app.get('/ws/app', {
-    schema: { querystring: User, websocket: { info: typed<'banned'>() } },
+    schema: {
+      querystring: User,
+      websocket: { receive: Say, send: Said, info: typed<'banned'>() }
+    },
     websocketHandler: {
       async init ({ query: { user } }, ws) {
         // Subscribe before the check, so that a ban between the two is not missed.
@@ -27,7 +32,17 @@ export const kick: FastifyPluginAsyncTypebox<KickOptions> = async (app, { bans }
           return ws.stop('normal', BANNED)
         }
         ws.track(connectionsOf(user), user)
+        ws.subscribe('lobby')
         return ws.ok({ user })
+      },
+      // The ban may not have reached this connection yet, and a closing one drops its infos.
+      async guard (_message, { user }, ws) {
+        if (await bans.has(user)) {
+          return ws.stop('normal', BANNED)
+        }
+      },
+      handleIn ({ text }, { user }, ws) {
+        ws.broadcast('lobby', { user, text })
       },
       handleInfo: (_banned, _state, ws) => ws.stop('normal', BANNED),
       // A ban may have been published while this node could not reach the broker.

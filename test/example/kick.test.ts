@@ -76,6 +76,47 @@ void t.test('a ban takes effect when a node reconnects to its broker', async (t)
   t.strictSame(await ann.closed, BANNED)
 })
 
+void t.test('a banned user cannot write by closing before the ban is handled', async (t) => {
+  const banned = new Set<string>()
+  const checking = gate()
+  const database = gate()
+  const has = async (user: string) => {
+    const isBanned = banned.has(user)
+    if (user === 'ann') {
+      checking.open()
+      await database.opened
+    }
+    return isBanned
+  }
+  const { near, ban } = await startKick(t, { has, add: (user: string) => banned.add(user) })
+  const bob = await connect(t, near.url('/ws/app?user=bob'))
+  const ann = await connect(t, near.url('/ws/app?user=ann'))
+  await checking.opened
+  await ban('ann')
+  ann.send({ text: 'forbidden' })
+  ann.close()
+  await ann.closed
+  database.open()
+  await until(() => near.app.websock.connections.size === 1)
+
+  const cid = await connect(t, near.url('/ws/app?user=cid'))
+  cid.send({ text: 'allowed' })
+  t.strictSame(await bob.nextJson(), { user: 'cid', text: 'allowed' })
+})
+
+void t.test('a banned user cannot write on a node that has lost its broker', async (t) => {
+  const { network, farEngine, far, ban, untilPresent } = await startKick(t)
+  const bob = await connect(t, far.url('/ws/app?user=bob'))
+  const ann = await connect(t, far.url('/ws/app?user=ann'))
+  await untilPresent(1)
+  network.goDown(farEngine)
+  await ban('ann')
+  ann.send({ text: 'forbidden' })
+
+  t.strictSame(await Promise.race([ann.closed, bob.nextJson()]), BANNED)
+  network.goUp(farEngine)
+})
+
 void t.test('a connection is closed with 1011 if the ban cannot be checked', async (t) => {
   const { far } = await startKick(t, { has: () => Promise.reject(new Error('database down')) })
   const ann = await connect(t, far.url('/ws/app?user=ann'))
