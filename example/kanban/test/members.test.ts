@@ -1,6 +1,6 @@
 import t from 'tap'
 import type { UserId } from '../shared/users.ts'
-import { BOARD, CARD, setUp } from './setup.ts'
+import { BOARD, CARD, FIELDS, setUp } from './setup.ts'
 
 void t.test('each call needs its role', async (t) => {
   const { bob, cy, dee } = await setUp(t)
@@ -11,7 +11,12 @@ void t.test('each call needs its role', async (t) => {
 
 void t.test('a role on one board does not reach the cards of another', async (t) => {
   const { dee } = await setUp(t)
-  await t.rejects(dee.cards.delete({ ...CARD, boardId: 'mobile' }), { code: 'CARD_NOT_FOUND' })
+  const card = { ...CARD, boardId: 'mobile' }
+  const notFound = { code: 'CARD_NOT_FOUND' }
+  await t.rejects(dee.cards.update({ ...card, version: 1, fields: FIELDS }), notFound)
+  await t.rejects(dee.cards.move({ ...card, column: 'done' }), notFound)
+  await t.rejects(dee.cards.delete(card), notFound)
+  await t.rejects(dee.comments.add({ ...card, text: 'Hello' }), notFound)
 })
 
 void t.test('an admin adds and removes a member', async (t) => {
