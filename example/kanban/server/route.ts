@@ -21,6 +21,7 @@ export const Token = z.string().max(1024)
 
 export const route = withTypeProvider<ZodTypeProvider>().defineWebsocketRoute({
   schema: {
+    summary: 'A kanban board: the reference app',
     tags: ['demo'],
     description: 'After connecting, answer `authenticate` with a token from `POST /kanban/login`.',
     websocket: {
