@@ -23,7 +23,8 @@ export interface UseRefetchOnOptions
 }
 
 /**
- * Runs `refetchOn` while the component is mounted.
+ * Runs `refetchOn` while the component is mounted. Mount it above every loading state, because
+ * each new join refetches the queries.
  *
  * @example
  * const { status } = useRefetchOn(api.changes, undefined, { queryClient: useQueryClient() })

@@ -5,8 +5,9 @@ import { joinRoom } from '../join-room.ts'
 import type { Subscription } from '../types.ts'
 import { watchFirstLoads } from './first-loads.ts'
 import type { CachedQuery, QueryCache } from './query-cache.ts'
+import { hasTemporaryError } from './query-errors.ts'
 import { buildMatcher, type QueryFilter } from './query-filter.ts'
-import { hasTemporaryError, StaleQueries } from './stale-queries.ts'
+import { StaleQueries } from './stale-queries.ts'
 
 const DEFAULT_THROTTLE_MS = 200
 
