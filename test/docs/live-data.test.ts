@@ -185,7 +185,7 @@ for (const version of VERSIONS) {
 
   void t.test(`React ${version}: since keeps rendered data unless it has changed`, async (t) => {
     const source = blocks.get('tickets.ts')!
-      .replace('${tenant}`)', '${tenant}`, { keep: { messages: 1000, ms: 120_000 } })')
+      .replace('{tenant}`)', '{tenant}`, { keep: { messages: 1000, ms: 120_000 } })')
       .replace('subscribe }) => subscribe(', 'follow }) => follow(')
     const { app, db, procedures, openApi } = await serveTickets(t, react, source)
     const { prefetchTicket } = runBlock(blocks.get('prefetch.ts')!, react, {
