@@ -281,7 +281,8 @@ void root.test('app.close() announces immediately, even after an overflow', asyn
   writer.websock.broadcast('a', LARGE)
   await writer.app.close()
   await until(() => interrupted().length > 0)
-  t.strictSame(writer.logs, [])
+  t.equal(writer.logs.length, 1)
+  t.match(writer.logs[0], { msg: /too many wait for the broker/ })
 })
 
 void root.test('app.close() warns of losses that it cannot announce', async (t) => {
