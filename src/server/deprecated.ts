@@ -66,7 +66,8 @@ export function withoutOldOptions<O extends DeprecatedOptions> (given: O): Curre
 
 /** Adds a hint about `ws.post` to an error from `ws.send`, which posted infos in 0.1.0. */
 export function addPostHint (error: unknown): unknown {
-  if (error instanceof FST_WEBSOCK_UNSENDABLE) {
+  // An error that names JSON.stringify has found the cause already.
+  if (error instanceof FST_WEBSOCK_UNSENDABLE && !error.message.includes('JSON.stringify')) {
     error.message += '. For an info to this connection\'s own handler, call ws.post(info)'
   }
   return error
