@@ -26,7 +26,7 @@ export function startCallDurations (
     const request = message as RequestStartMessage
     const { server, route, kind, procedureKind } = request
     // The channels are shared by all apps of the process.
-    if (procedureKind === undefined || server.server !== app.server) return
+    if (procedureKind === undefined || server.websock !== app.websock) return
     const labelValues = { route, procedure: kind, procedure_kind: procedureKind }
     timers.set(request, histogram.startTimer(labelValues))
   }

@@ -1,4 +1,4 @@
-import type { Server, ServerResponse } from 'node:http'
+import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { FastifyInstance } from 'fastify'
 import { findSecondaryServers, ownsServer } from './servers.ts'
 
@@ -10,7 +10,14 @@ import { findSecondaryServers, ownsServer } from './servers.ts'
 export class RunningRequests {
   /** One for each server that has not closed. */
   readonly #counters = new Map<Server, { requests: number }>()
+  readonly #app: { readonly isReplaced: boolean }
+  /** Each removes a listener from a server. */
+  readonly #removers: Array<() => void> = []
   #onChange = (): void => {}
+
+  constructor (app: { readonly isReplaced: boolean }) {
+    this.#app = app
+  }
 
   get isIdle (): boolean {
     return [...this.#counters.values()].every(({ requests }) => requests === 0)
@@ -23,6 +30,11 @@ export class RunningRequests {
       for (const server of [instance.server, ...findSecondaryServers(instance)]) this.#count(server)
       done()
     })
+  }
+
+  /** Removes the listeners from the servers, which may outlive the app. */
+  unwatch (): void {
+    for (const remove of this.#removers) remove()
   }
 
   /** Resolves when no request is running, or after `timeoutMs`. Call it once. */
@@ -48,15 +60,19 @@ export class RunningRequests {
       response.on('close', onClose)
     }
     this.#counters.set(server, counter)
-    server.prependListener('request', (_request, response) => {
+    const onRequest = (_request: IncomingMessage, response: ServerResponse): void => {
+      // After a restart on the same server, new requests belong to the next app.
+      if (this.#app.isReplaced) return
       // A pipelined response gets its socket later, and never closes if the client leaves before.
       if (response.socket === null) response.once('socket', () => add(response))
       else add(response)
-    })
+    }
     // A response that the app has detached from its socket never closes either.
-    server.once('close', () => {
+    const onServerClose = (): void => {
       this.#counters.delete(server)
       this.#onChange()
-    })
+    }
+    server.prependListener('request', onRequest).once('close', onServerClose)
+    this.#removers.push(() => server.off('request', onRequest).off('close', onServerClose))
   }
 }

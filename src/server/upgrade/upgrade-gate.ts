@@ -4,7 +4,7 @@ import type { Duplex } from 'node:stream'
 import { Server as TlsServer } from 'node:tls'
 import { FST_WEBSOCK_DRAINING, FST_WEBSOCK_TOO_MANY_HEADERS } from '../errors.ts'
 import { isWebsocketUpgrade, retryLater, type Refusal } from './handshake.ts'
-import { OtherListeners } from './other-listeners.ts'
+import { SharedServer, type UpgradeReceiver } from './shared-server.ts'
 import { emitDrain, Upgrade, type UpgradeContext } from './upgrade.ts'
 import { WaitingSockets } from './waiting-sockets.ts'
 
@@ -19,7 +19,7 @@ type HttpSocket = Duplex & { readonly _httpMessage?: ServerResponse | null }
  * router and hooks. Any other goes to the server's other 'upgrade' listeners or, if there are none,
  * is handled as plain HTTP. Each of these paths has a timeout.
  */
-export class UpgradeGate {
+export class UpgradeGate implements UpgradeReceiver {
   /**
    * Passed to @fastify/websocket as its `server` option, so that it sees only the upgrades that it
    * should route, including those of `websocket: true` routes. `injectWS` emits on it too.
@@ -27,12 +27,12 @@ export class UpgradeGate {
   readonly upgrades: EventEmitter = new EventEmitter()
   /**
    * Returns true if the request matches a WebSocket route. The plugin sets it once all routes are
-   * declared. It is called only if the server has other 'upgrade' listeners.
+   * declared. It is called only if the server has other 'upgrade' listeners or another app.
    */
   isRouted: (request: IncomingMessage) => boolean = () => false
   readonly #server: Server
   readonly #app: UpgradeContext
-  readonly #others: OtherListeners
+  readonly #shared: SharedServer
   /**
    * Upgrades in progress. An entry is cleared on removal, for the reason in `ConnectionRegistry`.
    */
@@ -50,9 +50,9 @@ export class UpgradeGate {
     this.#server = server
     this.#app = app
     this.#waiting = new WaitingSockets(app)
-    this.#others = new OtherListeners(server, this.#waiting, (request, socket, head) => {
-      this.#afterPipelinedResponses(socket, () => this.#dispatch(request, socket, head))
-    })
+    this.#shared = SharedServer.of(server)
+    // An earlier app of this server keeps its upgrades until this one has started, which may fail.
+    if (!this.#shared.hasApps) this.attach()
     this.upgrades.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) =>
       this.#trackInjected(request, socket, head)
     )
@@ -60,6 +60,23 @@ export class UpgradeGate {
 
   /** The number of upgrades that await a response, or were rejected and are still closing. */
   get pending (): number { return this.#pending.size }
+
+  get isClosing (): boolean { return this.#isClosing }
+
+  /** True if this app is closing, and another one serves the new requests of its server. */
+  get isReplaced (): boolean { return this.#isClosing && this.#shared.hasOpenApp }
+
+  /** Starts to receive the server's upgrades, ahead of its earlier apps. Idempotent. */
+  attach (): void {
+    if (!this.#isClosing) this.#shared.add(this)
+  }
+
+  /** Leaves the server's upgrades to its other apps and listeners. */
+  detach (): void { this.#shared.remove(this) }
+
+  receive (request: IncomingMessage, socket: Duplex, head: Buffer): void {
+    this.#afterPipelinedResponses(socket, () => this.#dispatch(request, socket, head))
+  }
 
   /** Returns the upgrade of a request, or undefined for a plain HTTP request. */
   find (request: IncomingMessage): Upgrade | undefined {
@@ -89,8 +106,8 @@ export class UpgradeGate {
 
   #dispatch (request: IncomingMessage, socket: Duplex, head: Buffer): void {
     const isWebsocket = isWebsocketUpgrade(request)
-    if (this.#others.present && !(isWebsocket && this.isRouted(request))) {
-      return this.#others.handOver(request, socket, head)
+    if (this.#shared.hasOtherListeners && !(isWebsocket && this.isRouted(request))) {
+      return this.#handOver(request, socket, head)
     }
     const isComplete = hasAllHeaders(this.#server, request)
     if (isComplete && !isWebsocket && !hasBody(request)) {
@@ -99,6 +116,19 @@ export class UpgradeGate {
     const upgrade = this.#track(request, socket, head)
     if (!isComplete) upgrade.refuse(new FST_WEBSOCK_TOO_MANY_HEADERS())
     else if (!upgrade.isOver) this.upgrades.emit('upgrade', request, socket, head)
+  }
+
+  /**
+   * Emits an upgrade to the other listeners. If none of them responds within `upgradeTimeoutMs`,
+   * the socket is destroyed.
+   */
+  #handOver (request: IncomingMessage, socket: Duplex, head: Buffer): void {
+    const written = bytesWritten(socket)
+    this.#waiting.add(socket, () => {
+      // A generic stream has no `bytesWritten`. It may have been answered, so it is left open.
+      if (written !== undefined && bytesWritten(socket) === written) socket.destroy()
+    })
+    this.#shared.emitToOtherListeners(request, socket, head)
   }
 
   #trackInjected (request: IncomingMessage, socket: Duplex, head: Buffer): void {
@@ -125,6 +155,10 @@ export class UpgradeGate {
 }
 
 const drainingError = (): Refusal => retryLater(new FST_WEBSOCK_DRAINING())
+
+function bytesWritten (socket: Duplex): number | undefined {
+  return (socket as { bytesWritten?: number }).bytesWritten
+}
 
 /**
  * Returns false if headers may be missing. Node silently drops those beyond `maxHeadersCount`,

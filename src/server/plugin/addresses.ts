@@ -1,0 +1,28 @@
+import { randomBytes } from 'node:crypto'
+import type { ThrottledLogger } from '../throttled-logger.ts'
+
+/** A node name, a dot and a counter, as the functions below generate them. */
+const GENERATED_ADDRESS = /^[\w-]{12}\.[0-9a-z]+$/
+
+/** Connection addresses must be unique across processes, so they start with this random name. */
+export function createNodeName (): string {
+  return randomBytes(9).toString('base64url')
+}
+
+/** Returns a function that generates connection ids. An id is also the connection's address. */
+export function createIdGenerator (node: string): () => string {
+  let last = 0
+  // Not a template literal, because V8 would keep both parts in memory.
+  return () => [node, (++last).toString(36)].join('.')
+}
+
+/**
+ * Warns once per `where` about a string that no node has generated, such as the id of a user. An
+ * empty string stands for no connection.
+ */
+export function warnOfForeignAddress (log: ThrottledLogger, where: string, address: string): void {
+  if (address === '' || GENERATED_ADDRESS.test(address)) return
+  const message = `${where} got a string that is not the address of a connection, so it matches ` +
+    'none. Pass a `ws.id`, not an id of your own; this is logged once'
+  log.logThrottled('warn', {}, message, Infinity)
+}
