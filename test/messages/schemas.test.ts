@@ -44,6 +44,8 @@ async function connectValidator (
 async function sendOne (
   t: Teardown, send: object, message: unknown, codec?: object, setUp?: SetUp
 ): Promise<unknown> {
+  // The serializer's Ajv would print a line for each member of a union that has no `type`.
+  const fastify = { serializerOpts: { ajv: { strictTypes: false } } }
   const server = await startServer(t, (app) => {
     setUp?.(app)
     addUntyped(app, {
@@ -53,7 +55,7 @@ async function sendOne (
         websocketHandler: { init: (_args, ws) => ws.push([message]) }
       }
     })
-  })
+  }, { fastify })
   const frame = await (await connect(t, server.url('/'))).next()
   return typeof frame === 'string' ? JSON.parse(frame) : decode(frame)
 }

@@ -2,9 +2,10 @@ import t from 'tap'
 import { CallbackMeter } from '../../src/server/telemetry/callback-meter.ts'
 import { readPage } from '../docs/pages.ts'
 import { connect } from '../helpers/client.ts'
-import { connectRaw, handshake } from '../helpers/raw.ts'
+import { openRaw } from '../helpers/raw.ts'
 import { startRoute, startServer, type Teardown, type TestServer } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
+import { test } from '../pubsub/frozen-clock.ts'
 
 type Stats = ReturnType<TestServer['app']['websock']['stats']>
 
@@ -120,7 +121,7 @@ for (const action of ['resume', 'terminate'] as const) {
   })
 }
 
-void t.test('counts timeouts by kind', async (t) => {
+test('counts timeouts by kind', async (t, clock) => {
   const server = await startServer(t, (app) => {
     app.get('/idle', { websocketOptions: { idleTimeoutMs: 20 }, websocketHandler: {} })
     app.get('/dead', {
@@ -137,9 +138,12 @@ void t.test('counts timeouts by kind', async (t) => {
     })
   })
   const { route, untilEnded } = read(server)
-  for (const path of ['/idle', '/init', '/close']) await (await connect(t, server.url(path))).closed
+  for (const path of ['/idle', '/init', '/close']) {
+    await clock.runUntilSettled((await connect(t, server.url(path))).closed)
+  }
   // Neither answers a ping nor a close frame.
-  for (const path of ['/dead', '/close']) (await connectRaw(t, server.port)).write(handshake(path))
+  for (const path of ['/dead', '/close']) await openRaw(t, server.port, { path })
+  await clock.advance(500)
   await until(() => route('/dead').closed?.timeout !== undefined, 'not dead')
   await untilEnded()
   const timeouts = { dead: 0, idle: 0, callback: 0, close: 0 }

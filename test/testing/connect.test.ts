@@ -5,7 +5,9 @@ import type { FastifyReply } from 'fastify'
 import t, { type Test } from 'tap'
 import websock, { pingFrame, withTypeProvider } from '../../src/index.ts'
 import { connect } from '../../src/testing/index.ts'
+import { expireTimers } from '../helpers/expire-timers.ts'
 import { buildApp, echo } from '../helpers/server.ts'
+import { until } from '../helpers/until.ts'
 
 const { defineWebsocketRoute } = withTypeProvider<TypeBoxTypeProvider>()
 
@@ -110,16 +112,23 @@ void t.test('next returns the matching message and leaves the others in order', 
 
 void t.test('a wait that times out rejects with the transcript and the stack', async (t) => {
   const app = await build(t)
-  const client = await connect<typeof route>(app, '/?nick=ann', { timeoutMs: 500 })
+  const timeOut = expireTimers(t, 50_000)
+  const client = await connect<typeof route>(app, '/?nick=ann', { timeoutMs: 50_000 })
   t.teardown(() => client.socket.destroy())
-  const failure = (await client.next('pong').catch((error: Error) => error)) as Error
-  t.match(failure.message, /^Unexpected: no message with the event pong within 500 ms\. So far:\n/)
+  const errorOf = async (wait: PromiseLike<unknown>): Promise<Error> => {
+    const [error] = await Promise.all([wait.then(null, (error: unknown) => error), timeOut()])
+    return error as Error
+  }
+  await until(() => client.transcript.includes('hello'))
+  const failure = await errorOf(client.next('pong'))
+  t.match(failure.message,
+    /^Unexpected: no message with the event pong within 50000 ms\. So far:\n/)
   t.match(failure.message, /\n +\d+ ms {2}open\n.*ms {2}← {"event":"hello","nick":"ann"}\n/)
   t.match(failure.stack, /connect\.test\.ts/)
-  await t.rejects(client.nextWhere(() => false), { code: 'FST_WEBSOCK_UNEXPECTED' })
+  t.match(await errorOf(client.nextWhere(() => false)), { code: 'FST_WEBSOCK_UNEXPECTED' })
   await t.rejects(client.silence(10), /a message within the silence of 10 ms/)
-  const late = (await client.closed.catch((error: Error) => error)) as Error
-  t.match(late.message, /the connection did not end within 500 ms/)
+  const late = await errorOf(client.closed)
+  t.match(late.message, /the connection did not end within 50000 ms/)
   t.match(late.stack, /connect\.test\.ts/)
 })
 

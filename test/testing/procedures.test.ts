@@ -6,6 +6,7 @@ import {
   createProcedure, defineWebsocketRoute, topic, typed, type BinaryCodec
 } from '../../src/index.ts'
 import { drive, type DriveOptions } from '../../src/testing/index.ts'
+import { expireTimers } from '../helpers/expire-timers.ts'
 import { gate, until } from '../helpers/until.ts'
 
 interface Note { text: string, at: Date }
@@ -217,8 +218,12 @@ void t.test('a call whose signal is already aborted is not sent', async (t) => {
 })
 
 void t.test('a stream that does not end in time fails the test, and is cancelled', async (t) => {
-  const { api, events } = await start(t, { state: { user: 'ann' }, timeoutMs: 1000 })
-  await t.rejects(api.endless(), /no reply to the request .* within 1000 ms/)
+  const timeOut = expireTimers(t, 50_000)
+  const { api, events } = await start(t, { state: { user: 'ann' }, timeoutMs: 50_000 })
+  const rejected = t.rejects(api.endless(), /no reply to the request .* within 50000 ms/)
+  await until(() => events.includes('waiting'))
+  await timeOut()
+  await rejected
   await until(() => events.includes('stream ended'))
 })
 

@@ -7,6 +7,7 @@ import {
   buildApp, echo, listen, startRoute, startServer, type Teardown
 } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
+import { test } from '../pubsub/frozen-clock.ts'
 
 const HOUR = 3_600_000
 
@@ -60,12 +61,13 @@ void t.test('a closed or lost connection frees exactly one slot', async (t) => {
   }
 })
 
-void t.test('a rejected upgrade triggers a ping that evicts dead connections', async (t) => {
+test('a rejected upgrade triggers a ping that evicts dead connections', async (t, clock) => {
   for (const limit of [{ maxConnections: 2 }, { maxConnectionsPerKey: 2 }]) {
     const server = await startRoute(t, echo, {}, { websock: { heartbeatTimeoutMs: 100, ...limit } })
     const answering = await connect(t, server.url('/'))
     const dead = await openRaw(t, server.port)
     await t.rejects(connect(t, server.url('/')), { message: /429|503/ })
+    await clock.advance(200)
     await dead.ended
     const next = await connect(t, server.url('/'))
     for (const client of [answering, next]) t.equal(await client.ask('here'), 'here')
