@@ -120,3 +120,11 @@ app.get('/', {
   }
 })
 /* 7:75 Object literal may only specify known properties, and 'count' does not exist in type '{ n: number; }'. */
+
+// option beside the handler
+app.get('/', {
+  schema: chat,
+  maxMessageBytes: 100,
+  websocketHandler: { handleIn: ({ event }, _state, ws) => ws.push(said(event) as never) }
+})
+/* 4:23 Type '{ readonly opcode: "text"; readonly data: string; }' is not assignable to type '{ event: "say"; text: string; } | { event: "leave"; }'. */
