@@ -54,15 +54,15 @@ export class SharedServer {
   /** True if the server has an 'upgrade' listener besides this plugin's placeholder. */
   get hasOtherListeners (): boolean { return this.#server.listenerCount('upgrade') > 1 }
 
-  /** Idempotent. */
+  has (app: UpgradeReceiver): boolean { return this.#apps.includes(app) }
+
   add (app: UpgradeReceiver): void {
-    if (this.#apps.includes(app)) return
     if (!this.hasApps) this.#patch()
     this.#apps = [app, ...this.#apps]
   }
 
   remove (app: UpgradeReceiver): void {
-    if (!this.#apps.includes(app)) return
+    if (!this.has(app)) return
     this.#apps = this.#apps.filter((other) => other !== app)
     if (!this.hasApps) this.#unpatch()
   }

@@ -61,12 +61,13 @@ export class UpgradeGate implements UpgradeReceiver {
   /** The number of upgrades that await a response, or were rejected and are still closing. */
   get pending (): number { return this.#pending.size }
 
+  get isAttached (): boolean { return this.#shared.has(this) }
   get isClosing (): boolean { return this.#isClosing }
 
   /** True if this app is closing, and another one serves the new requests of its server. */
   get isReplaced (): boolean { return this.#isClosing && this.#shared.hasOpenApp }
 
-  /** Starts to receive the server's upgrades, ahead of its earlier apps. Idempotent. */
+  /** Starts to receive the server's upgrades, ahead of its earlier apps. */
   attach (): void {
     if (!this.#isClosing) this.#shared.add(this)
   }
