@@ -16,7 +16,11 @@ import { pages } from './pages.ts'
 async function startNode (port: number): Promise<void> {
   const app = Fastify({ logger: { level: 'warn' }, routerOptions: { maxParamLength: 128 } })
   const engine = await openEngine(app, { ...process.env, PORT: '0' }, 2)
-  await app.register(websock, engine === undefined ? {} : { engine })
+  await app.register(websock, {
+    ...(engine === undefined ? {} : { engine }),
+    // With `handover` in the pages' clients, a graceful shutdown loses no message.
+    shutdownMessages: 'finish'
+  })
   await app.register(rooms, { hasHistory: hasHistory(engine) })
   await app.register(chat)
   await app.register(pages, { folder: join(__dirname, '..', 'pages') })

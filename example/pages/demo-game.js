@@ -4,17 +4,12 @@ import { buildUrl } from './page.js'
 /** A minimal Gossip client. It authenticates, answers heartbeats and reports its players. */
 export function createDemoGame ({ client_id: id, client_secret: secret }) {
   const players = new Set()
-  const client = connect(buildUrl('/socket'), { ping: true })
+  const channels = new Set()
+  const client = connect(buildUrl('/socket'), { ping: true, handover: true, onOpen: authenticate })
   let authentication = createGate()
 
   client.subscribe(({ status }) => {
-    if (status === 'open') {
-      const credentials = { client_id: id, client_secret: secret }
-      const payload = { ...credentials, supports: ['channels', 'players'], user_agent: 'a page' }
-      client.send({ event: 'authenticate', payload })
-    } else if (authentication.isOpen) {
-      authentication = createGate()
-    }
+    if (status !== 'open' && authentication.isOpen) authentication = createGate()
   })
   client.on('authenticate', (answer) => authentication.open(answer))
   client.on('heartbeat', () => {
@@ -30,8 +25,22 @@ export function createDemoGame ({ client_id: id, client_secret: secret }) {
       players.add(name)
       if (isNew) await ask('players/sign-in', { name })
       await ask('channels/subscribe', { channel })
+      channels.add(channel)
       await ask('channels/send', { channel, name, message })
     }
+  }
+
+  /** Restores the players and the channels, which messages from before a restart rely on. */
+  function authenticate () {
+    const payload = {
+      client_id: id,
+      client_secret: secret,
+      supports: ['channels', 'players'],
+      user_agent: 'a page',
+      players: [...players],
+      channels: [...channels]
+    }
+    client.send({ event: 'authenticate', payload })
   }
 
   async function ask (event, payload) {

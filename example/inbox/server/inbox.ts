@@ -22,6 +22,8 @@ export const inbox: FastifyPluginAsyncTypebox<InboxOptions> = async (app, { secr
 
   app.get('/ws/inbox', {
     schema,
+    // The page's client has `handover`, which needs this.
+    websocketOptions: { shutdownMessages: 'finish' },
     websocketHandler: {
       // Joins and requests wait in the mailbox until this has returned.
       async init (_args, ws) {

@@ -44,7 +44,7 @@ export function logOut ({ client }: Session): void {
 function startSession (account: Account, token: string): Session {
   const url = `${location.origin.replace(/^http/, 'ws')}/ws/inbox`
   // The client never gives up, so it closes only at logout or when its token is rejected.
-  const client = connect<Contract>(url, { ping: true, giveUp: {} })
+  const client = connect<Contract>(url, { ping: true, handover: true, giveUp: {} })
   client.answer('token', () => ({ token }))
   return { account, client }
 }

@@ -1,0 +1,118 @@
+import t, { type Test } from 'tap'
+import { findFreePort, startRedis } from '../helpers/brokers.ts'
+import { openPage, skipWithout } from '../helpers/browser.ts'
+import { connect } from '../helpers/client.ts'
+import { startExample } from '../helpers/example.ts'
+import { until } from '../helpers/until.ts'
+import { apiOf, joinRoom, openClient } from './helpers.ts'
+
+const withRedis = { skip: skipWithout('redis-server'), timeout: 120_000 }
+
+/** Starts a server to restart, and a second one on which a reader stays in the lobby. */
+async function startServers (t: Test) {
+  const redis = await startRedis(t)
+  const variables = { REDIS_URL: `redis://127.0.0.1:${redis.port}` }
+  const port = await findFreePort()
+  const start = () => startExample(t, port, variables)
+  const [server, other] = await Promise.all([start(), startExample(t, 0, variables)])
+  const reader = openClient(t, other.ws('/ws/rooms?nick=bob'))
+  const lobby = await joinRoom(reader, { room: 'lobby' })
+
+  /** Returns the texts that were sent to the lobby so far. */
+  async function readLobby (): Promise<string[]> {
+    await apiOf(reader).say({ room: 'lobby', text: 'end' })
+    await until(() => lobby.messages.at(-1)?.text === 'end')
+    return lobby.messages.slice(0, -1).map(({ text }) => text)
+  }
+  return { server, start, readLobby }
+}
+
+void t.test('a restart fails no call of the chat, even without retries', withRedis, async (t) => {
+  const { server, start, readLobby } = await startServers(t)
+  const api = apiOf(openClient(t, server.ws('/ws/rooms?nick=ann'), { handover: true }))
+  const sent: string[] = []
+  const failures: string[] = []
+  const finished = new AbortController()
+
+  async function keepSending (): Promise<void> {
+    while (!finished.signal.aborted) {
+      const text = String(sent.length)
+      sent.push(text)
+      await api.say({ room: 'lobby', text }, { timeoutMs: 60_000 })
+        .catch((error: Error) => failures.push(`${text}: ${error.message}`))
+    }
+  }
+
+  // Several calls are in flight at any time, so the shutdown finds some in the mailbox.
+  const senders = Array.from({ length: 10 }, keepSending)
+  await until(() => sent.length > 20)
+  t.equal(await server.stop(), 0)
+  await start()
+  finished.abort()
+  await Promise.all(senders)
+
+  t.strictSame(failures, [])
+  t.strictSame(await readLobby(), sent)
+})
+
+void t.test('a shutdown handles the chat messages of a plain client', withRedis, async (t) => {
+  const { server, readLobby } = await startServers(t)
+  const ann = await connect(t, server.ws('/ws/chat/lobby?nick=ann'))
+  t.match(await ann.nextJson(), { event: 'here' })
+  const sent = Array.from({ length: 100 }, (_, index) => String(index))
+  for (const text of sent) {
+    ann.send({ event: 'say', text })
+  }
+
+  t.equal(await server.stop(), 0)
+  t.equal((await ann.closed).code, 1012)
+  t.strictSame(await readLobby(), sent)
+})
+
+void t.test('the chat page is handed over at a shutdown', {
+  skip: skipWithout('chromium'), timeout: 120_000
+}, async (t) => {
+  const server = await startExample(t)
+  const { page } = await openPage(t, 'about:blank')
+  const opening = page.waitForEvent('websocket')
+  await page.goto(server.http('/chat?nick=ann'))
+  const socket = await opening
+  await page.waitForSelector('#here:text("ann")')
+
+  const token = tokenOf(socket.url())
+  const echo = socket.waitForEvent('framesent', ({ payload }) => payload === token)
+  t.equal(await server.stop(), 0)
+  t.equal((await echo).payload, token)
+})
+
+void t.test('a demo game of Gossip sends a held message on its next connection', {
+  skip: skipWithout('chromium'), timeout: 120_000
+}, async (t) => {
+  const server = await startExample(t)
+  const { page } = await openPage(t, 'about:blank')
+  let isHandedOver = false
+  // Stands in for a shutdown that begins just before the reply to the subscription.
+  await page.routeWebSocket(/\/socket\?/, (client) => {
+    const upstream = client.connectToServer()
+    upstream.onMessage(async (message) => {
+      if (isHandedOver || !message.includes('channels/subscribe')) return client.send(message)
+      isHandedOver = true
+      client.send(tokenOf(client.url()))
+      client.send(message)
+      await client.close({ code: 1012 })
+    })
+  })
+  await page.goto(server.http('/gossip'))
+  await page.waitForSelector('#state[data-state=open]')
+  await page.fill('#player', 'Al')
+  await page.fill('#text', 'still here')
+  await page.press('#text', 'Enter')
+
+  await page.waitForSelector('#talk .message')
+  t.strictSame(await page.locator('#talk .text').allInnerTexts(), ['still here'])
+  t.equal(isHandedOver, true)
+})
+
+function tokenOf (url: string): string {
+  return `websock-handover=${new URL(url).searchParams.get('websock-handover')}`
+}
