@@ -221,11 +221,22 @@ const op = fc.oneof(...weigh<Op>(
   [1, fc.record({ type: from('close'), code: from(undefined, 1000, 3000, 4999) })],
   [2, only('ticks', 'ticks', 'drain', 'unmasked', 'bad text', 'fin', 'reset')]
 ))
+const lifetime = {
+  init: script, terminate: from('sync', 'async', 'throw', 'reject'), eager: fc.boolean()
+}
 const plan = fc.record({
-  init: script,
-  terminate: from('sync', 'async', 'throw', 'reject'),
-  ops: fc.array(op, { maxLength: 16, size: 'max' }),
-  eager: fc.boolean()
+  ...lifetime, ops: fc.array(op, { maxLength: 16, size: 'max' }), shutdown: from('drop')
+})
+/** A shutdown begins early, so that most operations happen during it. */
+const finishingPlan = fc.record({
+  ...lifetime,
+  ops: fc.tuple(
+    fc.array(op, { maxLength: 3 }),
+    fc.array(fc.oneof(...weigh<Op>([8, op], [1, only('confirm', 'confirm', 'close', 'fin')])), {
+      maxLength: 12, size: 'max'
+    })
+  ).map(([before, during]) => [...before, { type: 'drain' }, ...during]),
+  shutdown: from('finish', 'handover')
 })
 
 void t.test('random operations on a connection match the model', async (t) => {
@@ -242,4 +253,19 @@ void t.test('random operations on a connection match the model', async (t) => {
   t.strictSame(faults, [])
   t.ok(Object.keys(ends).length === 5 || settings.numRuns < 150, 'all five kinds of end occurred')
   t.comment(`${settings.numRuns} connections, ${JSON.stringify(ends)}, seed ${settings.seed}`)
+})
+
+void t.test('random operations during a shutdown with finish match the model', async (t) => {
+  const faults = watchProcess(t, 'unhandledRejection')
+  const settings = runs(CAMPAIGN ? 400 : 60)
+  const world = new World(t)
+  let halfClosed = 0
+  await fc.assert(fc.asyncProperty(finishingPlan, async (one) => {
+    const { real, model, wasHalfClosed } = await runPlan(world, one)
+    deepStrictEqual(real, model)
+    if (wasHalfClosed) halfClosed++
+  }), settings)
+  t.strictSame(faults, [])
+  t.ok(halfClosed >= settings.numRuns / 5 || settings.numRuns < 60, 'many got the close frame')
+  t.comment(`${settings.numRuns} connections, ${halfClosed} half-closed, seed ${settings.seed}`)
 })

@@ -15,6 +15,10 @@ export interface Op {
 
 interface MailboxItem { kind: string, id: string, script: Script }
 
+/** `handover` is `shutdownMessages: 'finish'` with a client that has sent `TOKEN` in its URL. */
+export type Shutdown = 'drop' | 'finish' | 'handover'
+export const TOKEN = 'websock-handover=1'
+
 export const INFO: Script = { async: false, infos: 0, outcome: 'push' }
 
 /** The suffixes that each outcome's messages add to the id of the mailbox item. */
@@ -30,6 +34,12 @@ export class LifeModel {
   readonly wire: string[] = []
   running: MailboxItem | undefined
   ended = false
+  /** True once a shutdown has sent its close frame, and goes on handling messages. */
+  halfClosed = false
+  /** True during a shutdown with `finish`. */
+  #finishes = false
+  #hasHandedOver = false
+  #hasPeerEnded = false
   /** True if the server closes the connection once the running callback has finished. */
   #drains = false
   #waiting: MailboxItem[] = []
@@ -40,8 +50,10 @@ export class LifeModel {
   /** True while frames can be sent: the peer has not closed, but it may have sent FIN. */
   #open = true
 
+  constructor (readonly shutdown: Shutdown) {}
+
   post (letter: MailboxItem): void {
-    if (this.ended || this.#drains) return
+    if (this.ended || this.#drains || (this.halfClosed && letter.kind === 'ping')) return
     this.#waiting.push(letter)
     if (this.running === undefined) this.release()
   }
@@ -53,7 +65,10 @@ export class LifeModel {
   }
 
   turn (): void {
-    while (this.#staged.length > 0) for (const letter of this.#staged.splice(0)) this.post(letter)
+    while (this.#staged.length > 0) {
+      this.#waiting.push(...this.#staged.splice(0))
+      if (this.running === undefined) this.release()
+    }
   }
 
   /**
@@ -70,18 +85,43 @@ export class LifeModel {
 
   /**
    * A graceful shutdown: like `end`, but after the running callback, unless the peer has closed.
+   * With `finish`, the mailbox stays open.
    */
   drain (): void {
-    if (this.ended) return
+    if (this.ended || this.#finishes) return
+    if (this.shutdown !== 'drop') {
+      this.#finishes = true
+      if (this.shutdown === 'handover') this.wire.push(`text ${TOKEN}`)
+      return this.#finishIfIdle()
+    }
     this.#drains = this.running !== undefined
     if (!this.#drains) return this.end('shutdown', 'close 1012')
     this.#waiting = []
     this.#staged = []
   }
 
+  /** The client sends its token. That has an effect only after the server has sent it. */
+  confirm (): void {
+    this.#hasHandedOver ||= this.#finishes
+    this.#finishIfIdle()
+  }
+
+  /** An idle connection sends its close frame, and ends when it also has the peer's. */
+  #finishIfIdle (): void {
+    const isIdle = this.running === undefined && this.#waiting.length + this.#staged.length === 0
+    if (!this.#finishes || this.ended || !isIdle) return
+    if (this.shutdown === 'handover' && !this.#hasHandedOver) return
+    if (this.#open) this.wire.push('close 1012')
+    this.#open = false
+    this.halfClosed = true
+    if (this.#hasPeerEnded) this.end('shutdown', 'close 1012')
+  }
+
   /** The peer closes. Queued frames are still handled, and after a bare FIN also answered. */
   peerEnd (reason: string, { frame, open = false }: { frame?: string, open?: boolean } = {}): void {
     if (this.ended) return
+    this.#hasPeerEnded = true
+    if (this.halfClosed) return this.#finishIfIdle()
     this.#begin(reason, ({ kind }) => kind !== 'info')
     if (frame !== undefined) this.wire.push(frame)
     this.#open = open
@@ -100,7 +140,7 @@ export class LifeModel {
     for (let letter = this.running; ; letter = undefined) {
       if (letter === undefined) {
         letter = this.running = this.#waiting.shift()
-        if (letter === undefined) return
+        if (letter === undefined) return this.#finishIfIdle()
         this.log.push(`${letter.kind} ${letter.id}, state ${this.#state}`)
         if (letter.script.async) return
       }

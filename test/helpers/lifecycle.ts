@@ -1,11 +1,17 @@
 import { setImmediate as turn, setTimeout as later } from 'node:timers/promises'
-import { INFO, LifeModel, type Op, type Script } from './lifecycle-model.ts'
+import { INFO, LifeModel, TOKEN, type Op, type Script, type Shutdown } from './lifecycle-model.ts'
 import { closeFrame, connectRaw, frame, handshake, text, wire, type RawClient } from './raw.ts'
-import { startRoute, type Handler, type Teardown, type TestServer } from './server.ts'
+import { startServer, type Handler, type Teardown, type TestServer } from './server.ts'
 import { until } from './until.ts'
 
 /** With `eager`, the first packet is sent together with the handshake. */
-interface Plan { init: Script, terminate: string, ops: readonly Op[], eager: boolean }
+interface Plan {
+  init: Script
+  terminate: string
+  ops: readonly Op[]
+  eager: boolean
+  shutdown: Shutdown
+}
 
 /** The scripts of one connection's handler, and a record of its calls. */
 class Trace {
@@ -40,8 +46,21 @@ export class World {
   constructor (readonly t: Teardown) {}
 
   open (): Promise<TestServer> {
-    const limits = { maxMailboxLength: 1_048_576 }
-    this.server ??= startRoute(this.t, this.#declare(), limits, { level: 'silent' })
+    // The model has no time, so no limit may expire.
+    const hourMs = 3_600_000
+    const websock = {
+      maxMailboxLength: 1_048_576,
+      terminateTimeoutMs: hourMs,
+      closeTimeoutMs: hourMs,
+      drain: { timeoutMs: hourMs }
+    }
+    this.server ??= startServer(this.t, (app) => {
+      for (const shutdownMessages of ['drop', 'finish'] as const) {
+        app.get(`/${shutdownMessages}`, {
+          websocketOptions: { shutdownMessages }, websocketHandler: this.#declare()
+        })
+      }
+    }, { websock, level: 'silent' })
     return this.server
   }
 
@@ -91,7 +110,7 @@ export async function runPlan (world: World, plan: Plan) {
   const trace = new Trace(plan)
   const server = await world.open()
   const life = new Life(server, trace, await connectRaw(world.t, server.port))
-  const done = await life.begin(`/?n=${world.traces.push(trace) - 1}`)
+  const done = await life.begin(world.traces.push(trace) - 1)
   for (const op of plan.ops.slice(done)) {
     await life.act(op)
     await life.settle()
@@ -101,27 +120,41 @@ export async function runPlan (world: World, plan: Plan) {
   // Pongs are only the responses to the test's synchronization pings.
   const frames = wire(life.client).filter((frame) => !frame.startsWith('pong'))
   const { log, wire: expected } = life.model
-  return { real: { log: trace.log, wire: frames }, model: { log, wire: expected } }
+  const real = { log: trace.log, wire: frames }
+  return { real, model: { log, wire: expected }, wasHalfClosed: life.model.halfClosed }
 }
 
-const BY_THE_CLIENT = ['packet', 'unmasked', 'bad text', 'close', 'fin', 'reset']
+const BY_THE_CLIENT = ['packet', 'unmasked', 'bad text', 'confirm', 'close', 'fin', 'reset']
 
 class Life {
-  readonly model = new LifeModel()
+  readonly model: LifeModel
   drained: Promise<unknown> | undefined
   #ids = 0
   #open = true
+  /** What `#unreadBytes` must not count: the handshake, and the bytes of earlier connections. */
+  #offset = 0
 
-  constructor (readonly server: TestServer, readonly trace: Trace, readonly client: RawClient) {}
+  constructor (readonly server: TestServer, readonly trace: Trace, readonly client: RawClient) {
+    this.model = new LifeModel(trace.plan.shutdown)
+  }
+
+  /** The bytes that the client has written to the route with `finish`, and that it has not read. */
+  get #unreadBytes (): number {
+    const read = this.server.app.websock.stats().routes['/finish']?.bytesReceived ?? 0
+    return this.client.socket.bytesWritten - read - this.#offset
+  }
 
   /** Returns how many operations have been done. */
-  async begin (path: string): Promise<number> {
-    const { init, ops: [first], eager } = this.trace.plan
+  async begin (n: number): Promise<number> {
+    const { init, ops: [first], eager, shutdown } = this.trace.plan
+    const route = shutdown === 'drop' ? '/drop' : '/finish'
+    const head = handshake(`${route}?n=${n}${shutdown === 'handover' ? `&${TOKEN}` : ''}`)
+    this.#offset = this.#unreadBytes + head.length
     this.trace.scripts.set('0', init)
     this.model.post({ kind: 'init', id: '0', script: init })
     const packet = eager && first?.type === 'packet' ? first : undefined
     const frames = packet === undefined ? [] : [this.#packet(packet)]
-    this.client.write(Buffer.concat([Buffer.from(handshake(path)), ...frames]))
+    this.client.write(Buffer.concat([Buffer.from(head), ...frames]))
     await this.client.until(({ status, text }) => status === 101 && text.includes('\r\n\r\n'))
     if (packet?.close === true) await this.#leave()
     await this.settle()
@@ -139,6 +172,10 @@ class Life {
     if (this.model.ended) {
       await until(() => this.trace.ws?.signal.aborted, 'the signal is aborted')
       if (this.#open) await has(8)
+    } else if (this.model.halfClosed) {
+      // No pong can follow a close frame.
+      await until(() => wire(this.client).includes('close 1012'), 'the close frame arrives')
+      await until(() => this.client.socket.destroyed || this.#unreadBytes === 0, 'all is read')
     } else {
       const barrier = `barrier ${this.#ids++}.`
       this.client.write(frame(9, barrier))
@@ -168,6 +205,10 @@ class Life {
       case 'drain':
         this.drained ??= this.server.app.websock.drain()
         return model.drain()
+      case 'confirm':
+        if (model.shutdown !== 'handover') return
+        client.write(text(TOKEN))
+        return model.confirm()
       case 'unmasked':
         client.write(frame(1, 'a', { masked: false }))
         return model.end('error 1002', 'close 1002')
@@ -231,6 +272,8 @@ class Life {
   async #leave (go = (): void => {}): Promise<void> {
     this.#open = false
     go()
+    // After the close frame of a shutdown, the server's FIN waits for the mailbox.
+    if (this.model.halfClosed && this.model.running !== undefined) return
     await until(() => this.client.socket.closed, 'TCP ends')
   }
 }

@@ -1,0 +1,188 @@
+// The time limits of a shutdown with `shutdownMessages: 'finish'`, on a frozen clock.
+import { Type } from 'typebox'
+import { createProcedure } from '../../src/index.ts'
+import { connect, connectAndSend } from '../helpers/client.ts'
+import { startServer, startUntyped } from '../helpers/server.ts'
+import { gate, turns, until } from '../helpers/until.ts'
+import { test } from '../pubsub/frozen-clock.ts'
+import { pass, pause, Recorder, TOKEN } from './shutdown-helpers.ts'
+
+const FINISH = { shutdownMessages: 'finish' } as const
+
+test('a busy client gets the close frame after half of the time', async (t, clock) => {
+  const route = await new Recorder().start(t, FINISH, { handleIn: () => pause(1000) })
+  await route.send(...'abcd')
+  void route.drain()
+  await pass(clock, 3000)
+  await route.untilCloseFrame()
+  await route.sendClose()
+  await pass(clock, 1000)
+  await route.closingEntry()
+  t.strictSame(route.wire, ['text got a', 'text got b', 'text got c', 'close 1012'])
+  t.strictSame(route.events, [...'abcd', 'terminate shutdown'])
+})
+
+test('a client that has confirmed the handover gets all its replies', async (t, clock) => {
+  const handler = { handleIn: () => pause(1000) }
+  const route = await new Recorder().start(t, FINISH, handler, `/?${TOKEN}`)
+  await route.send(...'abcd')
+  void route.drain()
+  await route.send(TOKEN)
+  await pass(clock, 4000)
+  await route.untilCloseFrame()
+  t.strictSame(route.wire.slice(-2), ['text got d', 'close 1012'])
+})
+
+test('counts what is left at the time limit, also if it was not read', async (t, clock) => {
+  const options = { ...FINISH, maxMailboxLength: 2 }
+  const route = await new Recorder().start(t, options, { handleIn: () => pause(1100) })
+  await route.send(...'abcdefghij')
+  const drained = route.drain()
+  await pass(clock, 3300)
+  await route.untilCloseFrame()
+  route.write(...'klm')
+  route.client.socket.end()
+  await pass(clock, 1700)
+  t.equal((await route.closingEntry())['messagesUnhandled'], 8)
+  await clock.runUntilSettled(drained)
+  t.strictSame(
+    route.warnings.map(({ level, messagesUnhandled }) => [level, messagesUnhandled]),
+    [[40, undefined], [40, 8]]
+  )
+})
+
+for (const [limit, options] of Object.entries({
+  closeTimeoutMs: { closeTimeoutMs: 500, maxMailboxLength: 1 },
+  'the heartbeat': { heartbeatIntervalMs: 500, heartbeatTimeoutMs: 500 }
+})) {
+  test(`${limit} does not end a backlog behind the close frame`, async (t, clock) => {
+    const route = await new Recorder().start(t, { ...FINISH, ...options })
+    void route.drain()
+    await route.untilCloseFrame()
+    await route.send('slow', 'a')
+    route.write('b')
+    await pass(clock, 3000)
+    t.equal(route.client.socket.closed, false)
+    route.release()
+    route.client.socket.end()
+    await route.closingEntry()
+    t.strictSame(route.events, ['slow', 'a', 'b', 'terminate shutdown'])
+  })
+}
+
+for (const path of ['/', `/?${TOKEN}`]) {
+  test(`a silent client of ${path} costs 5 s, and no callback is blamed`, async (t, clock) => {
+    const route = await new Recorder().start(t, FINISH, {}, path)
+    void route.drain()
+    await pass(clock, 4900)
+    t.strictSame(route.events, [])
+    await pass(clock, 100)
+    await route.closingEntry()
+    t.strictSame(route.events, ['terminate shutdown'])
+    t.strictSame(route.warnings, [])
+  })
+}
+
+test('counts the messages of a connection that stays paused', async (t, clock) => {
+  const route = await new Recorder().start(t, FINISH)
+  route.ws.pause()
+  void route.drain()
+  await route.untilCloseFrame()
+  route.write('a', 'b')
+  await pass(clock, 5000)
+  route.client.socket.end()
+  t.equal((await route.closingEntry())['messagesUnhandled'], 2)
+})
+
+test('a client that does not read has its queued messages handled', async (t, clock) => {
+  const large = 'x'.repeat(16_000_000)
+  const route = await new Recorder().start(t, FINISH, {
+    handleIn: ({ data }, _state, ws) => data === 'slow' ? ws.push([large, large]) : undefined
+  }, `/?${TOKEN}`)
+  route.client.socket.pause()
+  await route.send('slow', 'a')
+  void route.drain()
+  await pass(clock, 3000)
+  route.release()
+  await until(() => route.events.length === 2)
+  t.strictSame(route.events, ['slow', 'a'])
+})
+
+test('a task of init does not abort ws.signal while messages can come', async (t, clock) => {
+  const aborted: boolean[] = []
+  const route = await new Recorder().start(t, FINISH, {
+    init (_args, ws) {
+      ws.run(() => new Promise((resolve) => { ws.signal.addEventListener('abort', resolve) }))
+    },
+    handleIn (_message, _state, ws) { aborted.push(ws.signal.aborted) }
+  })
+  void route.drain()
+  await pass(clock, 2500)
+  await route.untilCloseFrame()
+  await route.send('a')
+  await route.sendClose()
+  await pass(clock, 1000)
+  await route.closingEntry()
+  t.strictSame(aborted, [false])
+  t.strictSame(route.warnings, [])
+})
+
+test('a message after a slow one can still run a task and ask the client', async (t, clock) => {
+  const seen: unknown[] = []
+  const { app, url } = await startUntyped(t, {
+    schema: { websocket: { receive: Type.Object({ isSlow: Type.Boolean() }) } },
+    websocketOptions: FINISH,
+    websocketHandler: {
+      async handleIn ({ isSlow }, _state, ws) {
+        if (isSlow) return await pause(1500)
+        ws.run((signal: AbortSignal) => { seen.push(signal.aborted) })
+        seen.push((await ws.ask({})).isConfirmed)
+      }
+    }
+  })
+  const client = await connectAndSend(t, url('/'), { isSlow: true }, { isSlow: false })
+  await until(() => app.websock.stats().routes['/']?.messagesReceived === 2)
+  void app.websock.drain()
+  await pass(clock, 1500)
+  client.send({ ...await client.nextJson<object>(), isConfirmed: true })
+  await client.closed
+  t.strictSame(seen, [false, true])
+})
+
+test('infos that never end stop after half of the time', async (t, clock) => {
+  const route = await new Recorder().start(t, FINISH, {
+    handleInfo (info, _state, ws) { ws.post(info) }
+  })
+  route.ws.post('again')
+  void route.drain()
+  await pass(clock, 2500)
+  await route.untilCloseFrame()
+  await route.sendClose()
+  await route.closingEntry()
+  t.strictSame(route.events, ['terminate shutdown'])
+  t.strictSame(route.warnings, [])
+})
+
+test('the close frame waits for a query that preceded the shutdown', async (t, clock) => {
+  const [early, late] = [gate(), gate()]
+  const procedures = {
+    early: createProcedure().query({ handler: () => early.opened.then(() => 'early') }),
+    late: createProcedure().query({ handler: () => late.opened })
+  }
+  const { app, url } = await startServer(t, (app) => {
+    app.get('/', { websocketHandler: { procedures } })
+  }, { websock: FINISH })
+  const received = () => app.websock.stats().routes['/']?.messagesReceived
+  const client = await connect(t, url('/'))
+  client.send({ $call: 'early', ref: '1' })
+  await until(() => received() === 1)
+  void app.websock.drain()
+  client.send({ $call: 'late', ref: '2' })
+  await until(() => received() === 2)
+  await pass(clock, 3000)
+  early.open()
+  await until(() => client.socket.readyState !== client.socket.OPEN)
+  late.open()
+  await turns()
+  t.strictSame(client.received, ['{"$reply":"1","result":"early"}'])
+})
