@@ -130,7 +130,9 @@ test('a task of init does not abort ws.signal while messages can come', async (t
 test('a message after a slow one can still run a task and ask the client', async (t, clock) => {
   const seen: unknown[] = []
   const { app, url } = await startUntyped(t, {
-    schema: { websocket: { receive: Type.Object({ isSlow: Type.Boolean() }) } },
+    schema: {
+      websocket: { receive: Type.Object({ isSlow: Type.Boolean() }), send: Type.Object({}) }
+    },
     websocketOptions: FINISH,
     websocketHandler: {
       async handleIn ({ isSlow }, _state, ws) {
