@@ -1,0 +1,68 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { WebsockOptions } from '../../src/index.ts'
+import { createFolder, findFreePort } from '../helpers/brokers.ts'
+import { startServerProcess, type ServerProcess } from '../helpers/server-process.ts'
+import type { LogLine, Teardown } from '../helpers/server.ts'
+import { startNginx } from '../polling/nginx.ts'
+import { startNetwork } from './network.ts'
+import type { Numbered } from './traffic.ts'
+
+const LOADER = `--require=${join(__dirname, '../helpers/transpile.cjs')}`
+/** What the manual's configuration has for WebSockets and deploys. */
+const NGINX_DIRECTIVES = `
+  proxy_next_upstream error timeout http_503;
+  proxy_set_header Upgrade $http_upgrade;
+  proxy_set_header Connection upgrade;`
+
+export interface ClusterOptions {
+  readonly options: WebsockOptions
+  /** How long a handler takes. Default: that of `simulateWrite`. */
+  readonly writeMs?: number
+}
+
+export interface NodeSettings extends ClusterOptions {
+  readonly port: number
+  readonly messagesFile: string
+  readonly logFile: string
+}
+
+export interface Cluster {
+  readonly url: string
+  /** Shuts a node down, and starts another on its port when it has exited. */
+  readonly restart: (index: 0 | 1) => Promise<void>
+  /** The messages that the nodes have handled, in the order in which their handlers finished. */
+  readonly readMessages: () => Numbered[]
+  readonly readLog: () => LogLine[]
+}
+
+/** Starts two server processes behind nginx, which clients reach over a network with latency. */
+export async function startCluster (t: Teardown, options: ClusterOptions): Promise<Cluster> {
+  const folder = createFolder(t)
+  const files = { messagesFile: join(folder, 'messages'), logFile: join(folder, 'log') }
+  function startNode (port: number): Promise<ServerProcess> {
+    const settings: NodeSettings = { ...options, ...files, port }
+    return startServerProcess(t, 'restart-node.ts', [LOADER], {
+      SETTINGS: JSON.stringify(settings)
+    })
+  }
+
+  const ports = [await findFreePort(), await findFreePort()] as const
+  const nodes = await Promise.all([startNode(ports[0]), startNode(ports[1])])
+  const network = await startNetwork(t, await startNginx(t, ports, NGINX_DIRECTIVES))
+  return {
+    url: `ws://127.0.0.1:${network.port}`,
+    async restart (index) {
+      nodes[index].child.kill('SIGTERM')
+      const code = await nodes[index].exited
+      if (code !== 0) throw new Error(`the node has exited with ${code}`)
+      nodes[index] = await startNode(ports[index])
+    },
+    readMessages: () => readLines(files.messagesFile),
+    readLog: () => readLines(files.logFile)
+  }
+}
+
+function readLines<Line> (file: string): Line[] {
+  return readFileSync(file, 'utf8').trimEnd().split('\n').map((line) => JSON.parse(line))
+}

@@ -1,0 +1,131 @@
+// Measures what a rolling restart loses, and prints the figures. README.md has the method.
+import { setTimeout as later } from 'node:timers/promises'
+import t, { type Test } from 'tap'
+import { WebSocket } from 'ws'
+import { skipWithout } from '../helpers/browser.ts'
+import { FUZZ_SEED, randomFrom } from '../helpers/random.ts'
+import type { LogLine } from '../helpers/server.ts'
+import { untilAnswered } from '../helpers/until.ts'
+import { startCluster, type ClusterOptions } from './cluster.ts'
+import { countFigures, type Figures } from './figures.ts'
+import { openLibraryLink } from './library-link.ts'
+import { KINDS, type Kind } from './node.ts'
+import { PlainLink } from './plain-link.ts'
+import { Traffic, type Pattern } from './traffic.ts'
+
+const CLIENTS_PER_KIND = 25
+/** Longer than the 5 s after which the client resets its backoff, as between real restarts. */
+const TRAFFIC_MS = 5_500
+const RECONNECT_TIMEOUT_MS = 60_000
+const PATTERNS = {
+  'steady traffic': { intervalMs: 40, size: 1 },
+  bursts: { intervalMs: 2_000, size: 50 }
+}
+const WARN = 40
+
+interface Run extends ClusterOptions {
+  readonly handover: boolean
+  readonly pattern: Pattern
+}
+
+interface Result extends Record<Kind, Figures & { readonly logged: number }> {
+  readonly warnings: readonly LogLine[]
+}
+
+const random = randomFrom(FUZZ_SEED)
+const testOptions = { skip: skipWithout('nginx'), timeout: 180_000 }
+
+for (const [name, pattern] of Object.entries(PATTERNS)) {
+  void t.test(`${name}: with the options, no message is lost`, testOptions, async (t) => {
+    const options = { shutdownMessages: 'finish' } as const
+    const result = await measure(t, { options, handover: true, pattern })
+    for (const kind of KINDS) {
+      t.hasStrict(result[kind], { lost: 0, logged: 0, surplus: 0, outOfOrder: 0 }, kind)
+    }
+    t.equal(result.library.unanswered, 0, 'with a handover, each call that is sent gets its reply')
+    t.strictSame(result.warnings, [])
+  })
+
+  void t.test(`${name}: without the options, losses are logged`, testOptions, async (t) => {
+    expectLoggedLosses(t, await measure(t, { options: {}, handover: false, pattern }))
+  })
+}
+
+void t.test('a backlog that outlasts terminateTimeoutMs is logged', testOptions, async (t) => {
+  // Each burst takes 1.5 s of the 2 s until the next one.
+  const result = await measure(t, {
+    options: { shutdownMessages: 'finish', terminateTimeoutMs: 500 },
+    writeMs: 30,
+    handover: true,
+    pattern: PATTERNS.bursts
+  })
+  expectLoggedLosses(t, result)
+})
+
+function expectLoggedLosses (t: Test, result: Result): void {
+  for (const kind of KINDS) {
+    const { lost, logged, surplus } = result[kind]
+    t.ok(lost > 0, `${kind}: the measurement sees losses`)
+    t.equal(logged, lost, `${kind}: the log has their number`)
+    t.equal(surplus, 0, `${kind}: no message is handled twice`)
+  }
+  const ofDrains = result.warnings.filter(({ msg }) => msg.startsWith('a shutdown has dropped'))
+  t.equal(sumUnhandled(ofDrains), result.library.lost + result.plain.lost, 'warnings have the sum')
+}
+
+/** Restarts both nodes in turn while the clients send, and prints what has become of that. */
+async function measure (t: Test, run: Run): Promise<Result> {
+  const { handover, pattern, ...clusterOptions } = run
+  const cluster = await startCluster(t, clusterOptions)
+  const library = startClients(t, 0, () =>
+    openLibraryLink(`${cluster.url}/library`, { WebSocket, handover }))
+  const plain = startClients(t, CLIENTS_PER_KIND, () =>
+    new PlainLink(`${cluster.url}/plain`, random))
+  const clients = [...library, ...plain]
+
+  await untilOpen(clients)
+  for (const client of clients) client.start(pattern, random(pattern.intervalMs))
+  for (const index of [0, 1] as const) {
+    await later(TRAFFIC_MS)
+    await cluster.restart(index)
+    await untilOpen(clients)
+  }
+  await Promise.all(clients.map((client) => client.finish()))
+
+  const messages = cluster.readMessages()
+  const log = cluster.readLog()
+  const closings = log.filter(({ msg }) => msg === 'websocket closed')
+  function summarize (kind: Kind, ofKind: readonly Traffic[]): Result[Kind] {
+    const reports = ofKind.map(({ report }) => report)
+    const closed = closings.filter(({ route }) => route === `/${kind}`)
+    const figures = { ...countFigures(reports, messages), logged: sumUnhandled(closed) }
+    const text = Object.entries(figures).map(([name, value]) => `${name} ${value}`).join(', ')
+    t.comment(`${kind} clients: ${text}`)
+    return figures
+  }
+  return {
+    library: summarize('library', library),
+    plain: summarize('plain', plain),
+    warnings: log.filter(({ level }) => level >= WARN)
+  }
+}
+
+function startClients (t: Test, firstId: number, openLink: () => Traffic['link']): Traffic[] {
+  return Array.from({ length: CLIENTS_PER_KIND }, (_, index) => {
+    const client = new Traffic(firstId + index, openLink())
+    t.teardown(() => {
+      client.stop()
+      client.link.close()
+    })
+    return client
+  })
+}
+
+async function untilOpen (clients: readonly Traffic[]): Promise<void> {
+  const countOffline = async () => clients.filter(({ link }) => !link.isOpen()).length
+  await untilAnswered(countOffline, (count) => count === 0, RECONNECT_TIMEOUT_MS)
+}
+
+function sumUnhandled (entries: readonly LogLine[]): number {
+  return entries.reduce((sum, { messagesUnhandled = 0 }) => sum + Number(messagesUnhandled), 0)
+}
