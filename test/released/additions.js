@@ -33,7 +33,11 @@ const GROWING_TYPES = {
  * because it expects an exact list of entries.
  */
 const NEW_LOG_MESSAGES = {
-  '0.7.0': [/the `info` schema has a transform/, /lost publications were not announced/]
+  '0.7.0': [/the `info` schema has a transform/, /lost publications were not announced/],
+  '1.0.0': [
+    /a shutdown has dropped received messages/,
+    /publications are lost: too many wait for the broker/
+  ]
 }
 
 function having (...names) {

@@ -6,12 +6,34 @@
  * Each is skipped in the `releases` that it names, with `fromNode` only on that Node or later.
  */
 const CONSOLE_LABELS = { releases: ['0.2.0'], reason: 'it finds controls by their labels' }
+const SLOW_KEPT_TOPICS = { releases: ['0.7.0'], reason: '250 delayed writes race a limit of 5 s' }
+const FALLBACK = { releases: ['0.7.0'], reason: 'it races a connect timeout of 500 ms' }
 
 module.exports = {
   'test/asyncapi/page-browser.test.ts': {
     'a whole chat works in the console': CONSOLE_LABELS,
     'a Gossip login works in the console': CONSOLE_LABELS,
     'the page can be searched and used by keyboard, and fits a phone': CONSOLE_LABELS
+  },
+  'test/connection/ask.test.ts': {
+    'app.close() waits one second for responses, including for ref.ask': {
+      releases: ['0.7.0'],
+      reason: 'its response races that second'
+    },
+    'the timeout error says when a full mailbox blocked the response': {
+      releases: ['0.7.0'],
+      reason: 'its messages race a timeout of 100 ms'
+    },
+    'the idle timeout does not run while a request is pending': {
+      releases: ['0.7.0'],
+      reason: 'it races an idle timeout of 50 ms'
+    }
+  },
+  'test/connection/ending.test.ts': {
+    'initTimeoutMs closes with 1011, unless it is already closing': {
+      releases: ['0.7.0'],
+      reason: 'its disconnect races a timeout of 50 ms'
+    }
   },
   'test/connection/heartbeat.test.ts': {
     'an open connection has no timer': {
@@ -25,16 +47,44 @@ module.exports = {
       reason: 'it finds the copy by the path of a source file'
     }
   },
+  'test/polling/fallback.test.ts': {
+    'falls back behind a proxy whose policy is: reject': FALLBACK,
+    'falls back behind a proxy whose policy is: cut after the 101': FALLBACK,
+    'falls back behind a proxy whose policy is: never answer': FALLBACK
+  },
   'test/polling/relay.test.ts': {
     'a held poll ends when the owner shuts down': {
       releases: ['0.6.0'],
       reason: 'its poll has to arrive within the 50 ms that it gives the drain'
     }
   },
+  'test/pubsub/endings.test.ts': {
+    'an engine with a log with appendOnce, whose kept topics are slow': SLOW_KEPT_TOPICS,
+    'an engine with a log without appendOnce, whose kept topics are slow': SLOW_KEPT_TOPICS,
+    'an engine with no log, whose kept topics are slow': SLOW_KEPT_TOPICS
+  },
   'test/pubsub/kept-outages.test.ts': {
     'flushes many topics in linear time after the broker has flapped': {
       releases: ['0.5.0'],
       reason: 'its way of counting made the count depend on the speed of the machine'
+    }
+  },
+  'test/testing/connect.test.ts': {
+    'a wait that times out rejects with the transcript and the stack': {
+      releases: ['0.7.0'],
+      reason: 'its upgrade races a timeout of 500 ms'
+    }
+  },
+  'test/testing/procedures.test.ts': {
+    'a stream that does not end in time fails the test, and is cancelled': {
+      releases: ['0.7.0'],
+      reason: 'its teardown races a timeout of 1 s'
+    }
+  },
+  'test/upgrade/admission.test.ts': {
+    'a rejected upgrade triggers a ping that evicts dead connections': {
+      releases: ['0.7.0'],
+      reason: 'its pong races a timeout of 100 ms'
     }
   },
   'test/upgrade/hardening.test.ts': {
