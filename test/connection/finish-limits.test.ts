@@ -146,7 +146,7 @@ test('a message after a slow one can still run a task and ask the client', async
   await until(() => app.websock.stats().routes['/']?.messagesReceived === 2)
   void app.websock.drain()
   await pass(clock, 1500)
-  client.send({ ...await client.nextJson<object>(), isConfirmed: true })
+  client.send({ ...await client.nextJson<object>(), isSlow: false, isConfirmed: true })
   await client.closed
   t.strictSame(seen, [false, true])
 })
