@@ -1,0 +1,156 @@
+import { Type, type FastifyPluginAsyncTypebox, type Static } from '@fastify/type-provider-typebox'
+import type { FastifyReply, FastifyRequest } from 'fastify'
+import { errorCodes } from 'fastify-websock'
+import { DeviceMessage, jsonAndBytes, type Chunk, type Reading } from './device-codec.ts'
+
+export interface GatewayOptions {
+  readonly isDeviceToken: (deviceId: string, token: string) => Promise<boolean>
+  readonly isOperatorToken: (token: string) => Promise<boolean>
+  readonly saveReading: (deviceId: string, reading: Static<typeof Reading>) => Promise<void>
+  readonly saveChunk: (deviceId: string, chunk: Static<typeof Chunk>) => Promise<void>
+  /** How long an HTTP request waits for the device's answer. Default: 5,000. */
+  readonly commandTimeoutMs?: number
+}
+
+interface DeviceConnection {
+  readonly address: string
+  readonly connectedAt: number
+}
+
+const Params = Type.Object({ deviceId: Type.String({ pattern: '^[\\w-]{1,64}$' }) })
+const CommandName = Type.Enum(['lock', 'unlock'])
+const Command = Type.Object({ event: Type.Literal('command'), name: CommandName })
+const Answer = Type.Object({ ok: Type.Boolean() })
+const Rejected = Type.Object({ event: Type.Literal('rejected'), reason: Type.String() })
+
+/** Devices connect to `/devices/:deviceId/socket`, and operators reach them over HTTP. */
+export const deviceGateway: FastifyPluginAsyncTypebox<GatewayOptions> = async (app, options) => {
+  const { commandTimeoutMs = 5000 } = options
+
+  app.get('/devices/:deviceId/socket', {
+    schema: {
+      params: Params,
+      websocket: { receive: DeviceMessage, send: Type.Union([Command, Rejected]), answer: Answer }
+    },
+    websocketOptions: {
+      codec: jsonAndBytes,
+      maxMessageBytes: 32_768,
+      heartbeatIntervalMs: 15_000,
+      heartbeatTimeoutMs: 10_000,
+      shutdownMessages: 'finish'
+    },
+    async preHandler (request, reply) {
+      const token = bearerTokenOf(request)
+      if (token === undefined || !await options.isDeviceToken(request.params.deviceId, token)) {
+        return reply.code(401).send({ message: 'Invalid device token' })
+      }
+    },
+    websocketHandler: {
+      init ({ params: { deviceId } }, ws) {
+        // Later than every known connection, even if this node's clock is behind.
+        const [previous] = connectionsOf(deviceId)
+        const connectedAt = Math.max(Date.now(), (previous?.connectedAt ?? 0) + 1)
+        ws.subscribe(topicOf(deviceId))
+        ws.track(topicOf(deviceId), deviceId, { connectedAt })
+        replaceOlderConnections(deviceId, ws.id)
+        return ws.ok({ deviceId })
+      },
+      // Settles a race with a connection on another node, of which `init` did not know yet.
+      handlePresence (_diff, { deviceId }, ws) {
+        replaceOlderConnections(deviceId, ws.id)
+      },
+      // Otherwise the device's next connection would replace this one, and cut off its backlog.
+      handleDrain (_drain, { deviceId }, ws) {
+        ws.untrack(topicOf(deviceId), deviceId)
+      },
+      on: {
+        event: {
+          async reading (reading, { deviceId }) {
+            await options.saveReading(deviceId, reading)
+          },
+          async chunk (chunk, { deviceId }) {
+            await options.saveChunk(deviceId, chunk)
+          }
+        }
+      },
+      // By default the connection would close, and drop the valid messages that are queued.
+      handleInvalid ({ error }, _state, ws) {
+        return ws.push({ event: 'rejected', reason: error.message })
+      }
+    }
+  })
+
+  app.get('/devices/:deviceId', {
+    schema: { params: Params },
+    onRequest: requireOperator
+  }, async ({ params }) => {
+    return { online: connectionsOf(params.deviceId).length > 0 }
+  })
+
+  app.post('/devices/:deviceId/commands', {
+    schema: { params: Params, body: Type.Object({ name: CommandName }) },
+    onRequest: requireOperator
+  }, async ({ params, body }, reply) => {
+    const [newest] = connectionsOf(params.deviceId)
+    if (newest === undefined) {
+      return reply.code(409).send({ message: 'The device is offline' })
+    }
+    const device = app.websock.ref(newest.address)
+    const command = { event: 'command', name: body.name }
+    try {
+      const { ok } = await device.ask<Static<typeof Answer>>(command, {
+        timeoutMs: commandTimeoutMs
+      })
+      return { ok }
+    } catch (error) {
+      if (error instanceof errorCodes.FST_WEBSOCK_NO_ANSWER) {
+        return reply.code(504).send({ message: error.message })
+      }
+      throw error
+    }
+  })
+
+  /** Returns a device's connections on all nodes, the newest first. */
+  function connectionsOf (deviceId: string): DeviceConnection[] {
+    const connections = app.websock.presence(topicOf(deviceId)).map(({ address, meta }) => {
+      const { connectedAt } = meta as { connectedAt: number }
+      return { address, connectedAt }
+    })
+    return connections.sort(newestFirst)
+  }
+
+  /** Closes the device's other connections, if the one at `ownAddress` is the newest. */
+  function replaceOlderConnections (deviceId: string, ownAddress: string): void {
+    const [newest, ...older] = connectionsOf(deviceId)
+    if (newest?.address !== ownAddress) {
+      return
+    }
+    for (const { address } of older) {
+      // Not awaited: if that node has crashed, new readings would wait for several seconds.
+      void app.websock.ref(address).replace()
+    }
+  }
+
+  async function requireOperator (request: FastifyRequest, reply: FastifyReply) {
+    const token = bearerTokenOf(request)
+    if (token === undefined || !await options.isOperatorToken(token)) {
+      return reply.code(401).send({ message: 'Invalid operator token' })
+    }
+  }
+}
+
+function bearerTokenOf (request: FastifyRequest): string | undefined {
+  return request.headers.authorization?.match(/^Bearer (.+)$/i)?.[1]
+}
+
+function topicOf (deviceId: string): string {
+  return `device ${deviceId}`
+}
+
+/** The address breaks a tie, so that all nodes agree on the order. */
+function newestFirst (a: DeviceConnection, b: DeviceConnection): number {
+  if (a.connectedAt !== b.connectedAt) {
+    return b.connectedAt - a.connectedAt
+  }
+  return a.address < b.address ? 1 : -1
+}

@@ -1,0 +1,91 @@
+import { spawn, spawnSync } from 'node:child_process'
+import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t, { type Test } from 'tap'
+import { namedBlocksOf, readPage, RECIPES, ROOT } from '../docs/pages.ts'
+import { createFolder, startRedis } from '../helpers/brokers.ts'
+import { skipWithout } from '../helpers/browser.ts'
+import { connect } from '../helpers/client.ts'
+import { startProgram } from '../helpers/example.ts'
+import { lockedVersionOf, runNpm } from '../helpers/npm.ts'
+import { pack } from '../helpers/pack.ts'
+import { untilAnswered } from '../helpers/until.ts'
+import { sendJson } from './helpers.ts'
+
+const TSX_VERSION = '4.23.16'
+/** What `npx tsx` runs, in one process that a test can kill. */
+const TSX = ['--import', 'tsx']
+/** Without tap's variables, which would instrument a child process. */
+const env = { PATH: process.env['PATH'] }
+
+// Each test installs from the npm registry.
+t.setTimeout(600_000)
+
+/** Follows a recipe's page in an empty folder: installs its packages, and saves its files. */
+async function createProject (t: Test, recipe: string): Promise<string> {
+  const page = readPage(`${RECIPES}/${recipe}.md`)
+  const folder = createFolder(t)
+  const { tarball } = await pack(folder)
+  const project = join(folder, 'project')
+  mkdirSync(project)
+
+  const packages = [...page.matchAll(/^npm install (.+)$/gm)]
+    .flatMap(([, names = '']) => names.split(' '))
+    .map((name) => name.endsWith('.tgz') ? tarball : pin(name))
+  // Shallow, so that the recipe cannot import a package that is only an indirect dependency.
+  const options = ['--install-strategy=shallow', '--no-audit', '--no-fund', '--loglevel=error']
+  runNpm(project, 'install', '--prefix', project, ...options, ...packages)
+  runNpm(project, 'pkg', 'set', 'type=module')
+
+  for (const [, name = ''] of page.matchAll(/^The code is in \[(.+)\]/gm)) {
+    copyFileSync(join(ROOT, RECIPES, name), join(project, name))
+  }
+  for (const { name, text } of namedBlocksOf(page)) {
+    writeFileSync(join(project, name), text.replace('port: 3000', 'port: 0'))
+  }
+  return project
+}
+
+function pin (name: string): string {
+  return `${name}@${name === 'tsx' ? TSX_VERSION : lockedVersionOf(name)}`
+}
+
+void t.test('the game room and its test run in an empty project', async (t) => {
+  const project = await createProject(t, 'game-room')
+  const server = await startProgram(t, ['node', ...TSX, 'server.ts'], project)
+  const response = await sendJson(server.http('/games'), 'POST', { x: 'ann', o: 'bob' })
+  const { id } = await response.json() as { id: string }
+  const ann = await connect(t, server.ws(`/games/${id}?name=ann`))
+  t.hasStrict(await ann.nextJson(), { turn: 'x' })
+  t.hasStrict(await ann.askJson({ event: 'move', cell: 4 }), { turn: 'o' })
+
+  const args = [...TSX, '--test', '--test-reporter=tap', 'game-room.test.ts']
+  const { stdout } = spawnSync('node', args, {
+    cwd: project, env, encoding: 'utf8', timeout: 120_000
+  })
+  t.match(stdout, /^# pass 1\n# fail 0$/m)
+})
+
+void t.test('the device gateway and its device run in an empty project', {
+  skip: skipWithout('redis-server')
+}, async (t) => {
+  const project = await createProject(t, 'device-gateway')
+  const redis = await startRedis(t)
+  const variables = { PORT: '0', REDIS_URL: `redis://127.0.0.1:${redis.port}` }
+  const startNode = () => startProgram(t, ['node', ...TSX, 'server.ts'], project, variables)
+  const [first, second] = await Promise.all([startNode(), startNode()])
+
+  const device = spawn('node', [...TSX, 'device.ts'], {
+    cwd: project, env: { ...env, GATEWAY_URL: first.ws('') }, stdio: ['ignore', 'ignore', 'inherit']
+  })
+  t.teardown(() => device.kill('SIGKILL'))
+
+  const command = () => fetch(second.http('/devices/door-1/commands'), {
+    method: 'POST',
+    headers: { authorization: 'Bearer operator-token', 'content-type': 'application/json' },
+    body: JSON.stringify({ name: 'lock' })
+  })
+  const response = await untilAnswered(command, ({ ok }) => ok, 60_000)
+  t.strictSame(await response.json(), { ok: true })
+  t.equal(await first.stop(), 0)
+})
