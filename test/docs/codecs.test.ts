@@ -1,6 +1,7 @@
 import { compileFunction } from 'node:vm'
 import { decode, encode } from '@msgpack/msgpack'
 import { transformSync } from 'esbuild'
+import { parse } from 'secure-json-parse'
 import t from 'tap'
 import { Type } from 'typebox'
 import { WebSocket } from 'ws'
@@ -16,7 +17,8 @@ function readCodec (name: string): any {
   const source = declaration.exec(readPage('docs/guides/codecs.md'))?.[1]
   if (source === undefined) throw new Error(`the guide declares no codec ${name}`)
   const { code } = transformSync(`const codec = ${source}`, { loader: 'ts' })
-  return compileFunction(`${code}; return codec`, ['decode', 'encode'])(decode, encode)
+  const evaluate = compileFunction(`${code}; return codec`, ['decode', 'encode', 'parse'])
+  return evaluate(decode, encode, parse)
 }
 
 async function startEcho (t: Teardown, schema: object, websocketOptions = {}): Promise<string> {
@@ -49,5 +51,28 @@ for (const [name, frames] of Object.entries(JSON_LINES)) {
     const client = await connect(t, await startEcho(t, typed(), { codec: readCodec('jsonLines') }))
     for (const frame of frames) client.send(frame)
     t.strictSame([await client.nextJson(), await client.nextJson()], [{ n: 1 }, { n: 2 }])
+  })
+}
+
+void t.test("the subprotocol selects the guide's JSON or MessagePack codec", async (t) => {
+  const codec = { 'v1.json': readCodec('jsonCodec'), 'v1.msgpack': readCodec('msgpack') }
+  const url = await startEcho(t, Type.Object({ n: Type.Integer() }), { codec })
+
+  const text = await connect(t, url, { protocols: ['v1.json'] })
+  t.equal(await text.ask({ n: 1 }), '{"n":1}')
+  const binary = await connect(t, url, { protocols: ['v1.msgpack'] })
+  t.strictSame(decode(await binary.ask(encode({ n: 1 })) as Buffer), { n: 1 })
+})
+
+const POISONED = '{"__proto__":{"isAdmin":true}}'
+const POISONED_FRAMES = {
+  jsonCodec: POISONED, jsonLines: POISONED, msgpack: encode(JSON.parse(POISONED))
+}
+
+for (const [name, frame] of Object.entries(POISONED_FRAMES)) {
+  void t.test(`the guide's codec ${name} rejects the key __proto__`, async (t) => {
+    const client = await connect(t, await startEcho(t, typed(), { codec: readCodec(name) }))
+    client.send(frame)
+    await t.rejects(client.next(), /closed 1007/)
   })
 }
