@@ -15,9 +15,15 @@ const YEAR_FIRST = /^\s*(\d{4}|[+-]\d{6})[-/.](\d\d?)[-/.](\d\d?)(?!\d)/
 const MONTHS = ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', 'oct', 'nov', 'dec']
 const MONTH_NAME = new RegExp(`\\b(?:${MONTHS.join('|')})`, 'i')
 const TIME_WITH_OFFSET = /\d\d?:\d\d(?::\d\d(?:\.\d+)?)?\s*(?:[ap]m\s*)?[+-]\d[\d:]*/i
-/** The names of RFC 2822 §4.3, with an optional offset. */
-const ZONE_NAME = /(?<![a-z])(?:z|utc?|gmt|[ecmp][sd]t)(?![a-z])(?:\s*[+-]\d[\d:]*)?/i
+/** The names of RFC 2822 §4.3. */
+const NAME = /(?<![a-z])(?:z|utc?|gmt|[ecmp][sd]t)(?![a-z])/i
+/** A name with an optional offset. */
+const ZONE_NAME = new RegExp(String.raw`${NAME.source}(?:\s*[+-]\d[\d:]*)?`, 'i')
 const TIME = /\d\d?:\d\d(?::\d\d(?:\.\d+)?)?/
+/** An offset anywhere after the time. The dashes of a day, as in 31-Jan-2030, are none. */
+const LATER_OFFSET = new RegExp(
+  String.raw`${TIME.source}(?:[^(]*?(?:\s|[ap]m|${NAME.source}))??[+-]\d[\d:]*`, 'i'
+)
 
 /**
  * Returns the date that a string names. Returns undefined where `new Date` would guess: for a day
@@ -25,11 +31,20 @@ const TIME = /\d\d?:\d\d(?::\d\d(?:\.\d+)?)?/
  */
 export function parseDate (text: string): Date | undefined {
   if (text.length > MAX_LENGTH) return undefined
-  const date = new Date(text)
+  const isCommon = COMMON.test(text)
+  const date = new Date(isCommon ? text : withoutNameAfterOffset(text))
   if (Number.isNaN(date.getTime())) return undefined
-  if (COMMON.test(text)) return date
+  if (isCommon) return date
   const day = readDay(text)
   return day !== undefined && isOn(day, date) ? date : undefined
+}
+
+/** In `+0800 CST`, the parser would prefer the name, and read it as a zone of the USA. */
+function withoutNameAfterOffset (text: string): string {
+  const offset = LATER_OFFSET.exec(text)
+  if (offset === null) return text
+  const end = offset.index + offset[0].length
+  return text.slice(0, end) + text.slice(end).replace(NAME, ' ')
 }
 
 /** Returns undefined if the string is ambiguous. */
