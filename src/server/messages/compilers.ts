@@ -1,3 +1,4 @@
+import type { OnOverwrite } from './constants.ts'
 import type { Located } from './references.ts'
 import type { Observe } from './sendable.ts'
 
@@ -29,4 +30,6 @@ export interface MessageCompilers {
   readonly locate: (schema: object) => Located
   /** Is shown the values that a JSON Schema's serializer may not write as they are. */
   readonly observe?: Observe
+  /** Is told when a JSON Schema's serializer has replaced a value with the schema's `const`. */
+  readonly onOverwrite?: OnOverwrite
 }

@@ -1,6 +1,8 @@
 import { compileDispatching } from './compile-union.ts'
 import type { MessageCompilers } from './compilers.ts'
+import { watchConstants } from './constants.ts'
 import type { Literal } from './discriminator.ts'
+import { guardSecondParse } from './second-parse.ts'
 import { buildCheckSendable } from './sendable.ts'
 
 type Serialize = (message: unknown) => string
@@ -16,7 +18,7 @@ export function buildSerialize (schema: object, compilers: MessageCompilers): Se
   return compileDispatching<Serialize>(schema, compilers, {
     purpose: 'serialize',
     compile (part, source) {
-      const serialize = compilers.serializer(part, schema)
+      const serialize = guardSecondParse(compilers.serializer(part, schema), schema, false)
       // The serializers of zod and similar libraries validate the message themselves.
       const checkSendable = compilers.isJsonSchema(part)
         ? buildCheckSendable(source, compilers.observe)
@@ -27,7 +29,10 @@ export function buildSerialize (schema: object, compilers: MessageCompilers): Se
         return serialize(message)
       }
       const isMember = source.schema !== schema
-      return isMember ? enforceMinItems(part, checkedSerialize) : checkedSerialize
+      if (isMember) return enforceMinItems(part, checkedSerialize)
+      return compilers.onOverwrite !== undefined && compilers.isJsonSchema(part)
+        ? watchConstants(checkedSerialize, source, compilers.onOverwrite)
+        : checkedSerialize
     },
     combine: ({ field, read }, members) => (message) => {
       const value = read(message)

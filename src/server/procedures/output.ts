@@ -9,6 +9,7 @@ import { forbidPromises } from '../messages/zod-callbacks.ts'
 import { buildZodEncode, checksOf, hasZodCodec, isOverwrite, isZodSchema } from '../messages/zod.ts'
 import { dropFields, type Parsed } from './drop-fields.ts'
 import { checkValidator, isJsonSchema } from './schema-library.ts'
+import { buildFindUndeclared, isArkType } from './undeclared-fields.ts'
 import type { Warnings } from './warnings.ts'
 
 /** Applies a schema to a value that is to be sent. Throws if the value violates it. */
@@ -29,6 +30,8 @@ const PROBLEMS = {
   untransformed: 'is sent without the transform or default of its schema, because the validator ' +
     'compiler returns no parsed copy: to apply them, make it return `{ value }`'
 }
+const UNDECLARED = 'is sent unstripped, because ArkType keeps the fields that a schema does not ' +
+  "declare: call `.onDeepUndeclaredKey('delete')` on the schema"
 
 /** Compiles an `output`, a `message` or the schema of an error. `part` says which. */
 export function buildOutputStrip (
@@ -47,10 +50,17 @@ export function buildOutputStrip (
     : buildStrippingCheck(schema, compilers, parse, isJson, (kind, path) => {
       warnings.warn(kind, part + path, PROBLEMS[kind])
     })
+  const findUndeclared = isArkType(schema) ? buildFindUndeclared(schema, compilers) : undefined
   return (value) => {
     const stripped = check(value)
-    if (!(stripped instanceof Mismatch)) return stripped
-    throw stripped.cause instanceof FST_WEBSOCK_ASYNC ? stripped.cause : stripped.toError()
+    if (stripped instanceof Mismatch) {
+      throw stripped.cause instanceof FST_WEBSOCK_ASYNC ? stripped.cause : stripped.toError()
+    }
+    if (findUndeclared !== undefined && !warnings.isLogged('undeclared')) {
+      const path = findUndeclared(stripped, value)
+      if (path !== undefined) warnings.warn('undeclared', part + path, UNDECLARED)
+    }
+    return stripped
   }
 }
 

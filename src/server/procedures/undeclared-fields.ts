@@ -1,0 +1,93 @@
+import { toJson } from '../foreign-value.ts'
+import { getOrAdd } from '../maps.ts'
+import type { MessageCompilers } from '../messages/compilers.ts'
+import { isObject } from '../messages/subschemas.ts'
+import { outlineOf, type Outline } from './declared-fields.ts'
+
+/** Returns the path of an undeclared field in a parsed value, such as `/user/passwordHash`. */
+type FindUndeclared = (parsed: unknown, given: unknown) => string | undefined
+
+/** https://standardschema.dev */
+interface StandardSchema {
+  readonly '~standard'?: {
+    readonly vendor?: string
+    readonly jsonSchema?: { readonly output: (options: object) => object }
+  }
+}
+
+/** What a schema and all members of its unions say about the children of a value. */
+interface Children {
+  readonly named: ReadonlyMap<string, readonly Outline[]>
+  readonly others: readonly Outline[]
+}
+
+/** By default, ArkType keeps the fields that a schema does not declare. */
+export function isArkType (schema: StandardSchema): boolean {
+  return schema['~standard']?.vendor === 'arktype'
+}
+
+/** Builds the function that compares a value with the JSON Schema that a schema exports. */
+export function buildFindUndeclared (
+  schema: StandardSchema, compilers: MessageCompilers
+): FindUndeclared {
+  const exported = exportJsonSchema(schema)
+  if (exported === undefined) {
+    // All that is known is that a schema which strips an object returns a copy.
+    return (parsed, given) => parsed === given && isObject(parsed) ? '' : undefined
+  }
+  const root = outlineOf(exported, compilers)
+  const cache = new Map<unknown, Children>()
+  const childrenOf = (outline: Outline): Children =>
+    getOrAdd(cache, outline.schema, () => readChildren(outline))
+
+  return (parsed) => {
+    // A recursive schema accepts a value with a cycle.
+    const seen = new Set<object>()
+    const search = (value: unknown, outlines: readonly Outline[]): string | undefined => {
+      if (!isContainer(value) || outlines.length === 0 || seen.has(value)) return undefined
+      seen.add(value)
+      const json = toJson(value)
+      if (!isContainer(json) || ArrayBuffer.isView(json)) return undefined
+      const all = outlines.map(childrenOf)
+      const namesFields = !Array.isArray(json) && all.some(({ named }) => named.size > 0)
+      for (const [key, child] of Object.entries(json)) {
+        const declared = all.flatMap(({ named, others }) => named.get(key) ?? others)
+        if (namesFields && declared.length === 0 && child !== undefined) return `/${key}`
+        const path = search(child, declared)
+        if (path !== undefined) return `/${key}${path}`
+      }
+      return undefined
+    }
+    return search(parsed, [root])
+  }
+}
+
+function exportJsonSchema (schema: StandardSchema): object | undefined {
+  // For what JSON Schema cannot express, such as a predicate, ArkType would throw.
+  const libraryOptions = { fallback: ({ base }: { base: object }) => base }
+  try {
+    return schema['~standard']?.jsonSchema?.output({ target: 'draft-07', libraryOptions })
+  } catch {
+    return undefined
+  }
+}
+
+function readChildren (root: Outline): Children {
+  const named = new Map<string, Outline[]>()
+  const others: Outline[] = []
+  const found = new Map([[root.schema, root]])
+  // The loop also visits the entries that it adds.
+  for (const outline of found.values()) {
+    for (const key of outline.keys) {
+      const field = outline.field(key)
+      if (field !== undefined) getOrAdd(named, key, () => []).push(field)
+    }
+    others.push(...outline.others())
+    for (const variant of outline.variants()) found.set(variant.schema, variant)
+  }
+  return { named, others }
+}
+
+function isContainer (value: unknown): value is object {
+  return typeof value === 'object' && value !== null
+}

@@ -1,0 +1,170 @@
+import { serializerCompiler } from 'fastify-type-provider-zod'
+import t from 'tap'
+import * as v from 'valibot'
+import { z } from 'zod'
+import { MemoryNetwork } from '../../src/engines/memory-engine.ts'
+import { typed } from '../../src/index.ts'
+import { connect } from '../helpers/client.ts'
+import {
+  addUntyped, startServer, type ServerOptions, type Teardown, type TestServer, type UntypedRoute
+} from '../helpers/server.ts'
+import { turns, until } from '../helpers/until.ts'
+import { COMPILERS, type Compiler } from '../procedures/libraries.ts'
+import { STANDARD_COMPILERS } from '../procedures/standard-compilers.ts'
+
+// tap fails a file that leaves a rejection unhandled, so every test here checks that too.
+
+const reject = (): Promise<never> => Promise.reject(new Error('no database'))
+const Rejecting = z.object({ name: z.string().refine(reject) })
+const careless = STANDARD_COMPILERS['takes a promise for success']
+/** What each compiler makes of a message whose validation is async. */
+const BY_VERDICT = { rejected: COMPILERS.zod, accepted: careless }
+
+const ASYNC_ZOD: Record<string, object> = {
+  'an async refine': z.object({ name: z.string().refine(async () => await reject()) }),
+  'a refine that returns a promise': Rejecting,
+  'two refinements': z.object({ name: z.string().refine(reject).refine(reject) }),
+  'a superRefine': z.object({ name: z.string() }).superRefine(async () => { await reject() }),
+  'a transform': z.object({ name: z.string().transform(reject) }),
+  'z.custom inside z.lazy': z.object({ name: z.lazy(() => z.custom(reject)) })
+}
+
+const ANSWERING = {
+  handleIn: (_message: unknown, _state: unknown, ws: any) => ws.push('accepted'),
+  handleInvalid: (_problem: unknown, _state: unknown, ws: any) => ws.push('rejected')
+}
+
+function start (
+  t: Teardown, compiler: Compiler, route: UntypedRoute, options?: ServerOptions
+): Promise<TestServer> {
+  return startServer(t, (app) => {
+    app.setValidatorCompiler(compiler as never)
+    app.setSerializerCompiler(serializerCompiler)
+    addUntyped(app, { '/': route })
+  }, options)
+}
+
+function startReceiving (t: Teardown, compiler: Compiler, receive: object): Promise<TestServer> {
+  return start(t, compiler, { schema: { websocket: { receive } }, websocketHandler: ANSWERING })
+}
+
+/** The schemas that the warnings name, once a rejection has had the time to be reported. */
+async function findWarned ({ logs }: TestServer): Promise<unknown[]> {
+  await turns()
+  return logs
+    .filter(({ msg }) => msg.startsWith('a schema of messages has an async refinement'))
+    .map(({ schema }) => schema)
+}
+
+for (const [name, receive] of Object.entries(ASYNC_ZOD)) {
+  for (const [verdict, compiler] of Object.entries(BY_VERDICT)) {
+    void t.test(`warns once about ${name} in \`receive\`, if messages are ${verdict}`, async (t) => {
+      const server = await startReceiving(t, compiler, receive)
+      const client = await connect(t, server.url('/'))
+      t.equal(await client.ask({ name: 'ann' }), verdict)
+      t.equal(await client.ask({ name: 'bob' }), verdict)
+      t.strictSame(await findWarned(server), ['receive'])
+    })
+  }
+}
+
+for (const [name, compiler] of Object.entries({ safeParse: COMPILERS.valibot, careless })) {
+  void t.test(`warns about an async valibot schema with the compiler ${name}`, async (t) => {
+    const receive = v.objectAsync({ name: v.pipeAsync(v.string(), v.checkAsync(reject)) })
+    const server = await startReceiving(t, compiler, receive)
+    await (await connect(t, server.url('/'))).ask({ name: 'ann' })
+    t.strictSame(await findWarned(server), ['receive'])
+  })
+}
+
+void t.test('warns about an async `answer`', async (t) => {
+  const server = await start(t, COMPILERS.zod, {
+    schema: { websocket: { receive: typed(), send: typed(), answer: Rejecting } },
+    websocketHandler: {
+      init (_args, ws) { ws.run(() => ws.ask({}).catch(() => ws.send('no answer'))) },
+      handleIn () {}
+    }
+  })
+  const client = await connect(t, server.url('/'))
+  const { ref } = await client.nextJson<{ ref: string }>()
+  t.equal(await client.askJson({ ref, name: 'ann' }), 'no answer')
+  t.strictSame(await findWarned(server), ['answer'])
+})
+
+void t.test('warns about an async `send`', async (t) => {
+  const server = await start(t, COMPILERS.zod, {
+    schema: { websocket: { send: Rejecting } },
+    websocketHandler: { init: (_args, ws) => ws.push({ name: 'ann' }) }
+  })
+  t.equal((await (await connect(t, server.url('/'))).closed).code, 1011)
+  t.strictSame(await findWarned(server), ['send'])
+})
+
+void t.test('warns about an async `info`', async (t) => {
+  const network = new MemoryNetwork()
+  const server = await start(t, COMPILERS.zod, {
+    schema: { websocket: { info: Rejecting } },
+    websocketHandler: {
+      async init (_args, ws) {
+        ws.subscribe('jobs')
+        await ws.subscriptionReady('jobs')
+        return ws.push('ready')
+      },
+      handleInfo () {}
+    }
+  }, { websock: { engine: network.createEngine() } })
+  const worker = await startServer(t, () => {}, { websock: { engine: network.createEngine() } })
+  await (await connect(t, server.url('/'))).next()
+  worker.app.websock.publish('jobs', { name: 'ann' })
+  await until(() => server.logs.length > 0)
+  t.strictSame(await findWarned(server), ['info'])
+})
+
+for (const [style, compiler] of Object.entries(STANDARD_COMPILERS)) {
+  void t.test(`a transform that throws rejects a message if the compiler ${style}`, async (t) => {
+    const receive = z.object({ json: z.string().transform((text) => JSON.parse(text)) })
+    const server = await startReceiving(t, compiler, receive)
+    const client = await connect(t, server.url('/'))
+    t.equal(await client.ask({ json: '{' }), 'rejected')
+    t.equal(await client.ask({ json: '1' }), 'accepted')
+    t.match(server.logs, [{ msg: /validator .* threw/, err: { type: 'SyntaxError' } }])
+    t.strictSame(await findWarned(server), [])
+  })
+}
+
+void t.test('a transform that throws fails a serializer that drops a promise', async (t) => {
+  const send = z.string().transform((text) => JSON.parse(text))
+  const server = await start(t, careless, {
+    schema: { websocket: { send } },
+    serializerCompiler: () => (data: unknown) => JSON.stringify(send['~standard'].validate(data)),
+    websocketHandler: { init: (_args: unknown, ws: any) => ws.push('{') }
+  } as UntypedRoute)
+  t.equal((await (await connect(t, server.url('/'))).closed).code, 1011)
+  t.match(server.logs, [{ err: { message: /in JSON at position/ } }])
+})
+
+void t.test('leaves the schema usable for async parsing elsewhere', async (t) => {
+  const server = await startReceiving(t, COMPILERS.zod, Rejecting)
+  await (await connect(t, server.url('/'))).ask({ name: 'ann' })
+  await t.rejects(Rejecting.parseAsync({ name: 'ann' }), { message: 'no database' })
+})
+
+void t.test('does not read a `z.lazy` before the app has started', async (t) => {
+  const channels = ['general']
+  const receive = z.object({ channel: z.lazy(() => z.enum(channels)) }).refine(() => true)
+  const server = await startServer(t, (app) => {
+    app.setValidatorCompiler(COMPILERS.zod as never)
+    addUntyped(app, { '/': { schema: { websocket: { receive } }, websocketHandler: ANSWERING } })
+    app.addHook('onListen', async () => { channels.push('sales') })
+  })
+  await until(() => channels.length === 2)
+  t.equal(await (await connect(t, server.url('/'))).ask({ channel: 'sales' }), 'accepted')
+  t.strictSame(server.logs, [])
+})
+
+void t.test('validates with a schema whose definition is frozen', async (t) => {
+  const receive = z.custom((value) => value === 1)
+  Object.freeze(receive.def)
+  const client = await connect(t, (await startReceiving(t, COMPILERS.zod, receive)).url('/'))
+  t.strictSame([await client.ask('1'), await client.ask('2')], ['accepted', 'rejected'])
+})
