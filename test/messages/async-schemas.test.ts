@@ -58,7 +58,7 @@ async function findWarned ({ logs }: TestServer): Promise<unknown[]> {
 
 for (const [name, receive] of Object.entries(ASYNC_ZOD)) {
   for (const [verdict, compiler] of Object.entries(BY_VERDICT)) {
-    void t.test(`warns once about ${name} in \`receive\`, if messages are ${verdict}`, async (t) => {
+    void t.test(`warns once about ${name} if the message is ${verdict}`, async (t) => {
       const server = await startReceiving(t, compiler, receive)
       const client = await connect(t, server.url('/'))
       t.equal(await client.ask({ name: 'ann' }), verdict)
@@ -160,6 +160,16 @@ void t.test('does not read a `z.lazy` before the app has started', async (t) => 
   await until(() => channels.length === 2)
   t.equal(await (await connect(t, server.url('/'))).ask({ channel: 'sales' }), 'accepted')
   t.strictSame(server.logs, [])
+})
+
+void t.test('validates with a `z.lazy` that creates a new schema at each level', async (t) => {
+  const createTree = (): z.ZodType => z.object({
+    name: z.string().refine((name) => name !== 'admin'),
+    children: z.lazy(() => z.array(createTree()))
+  })
+  const client = await connect(t, (await startReceiving(t, COMPILERS.zod, createTree())).url('/'))
+  t.equal(await client.ask({ name: 'a', children: [{ name: 'b', children: [] }] }), 'accepted')
+  t.equal(await client.ask({ name: 'a', children: [{ name: 'admin', children: [] }] }), 'rejected')
 })
 
 void t.test('validates with a schema whose definition is frozen', async (t) => {

@@ -65,12 +65,16 @@ for (const [name, given] of Object.entries(SOUND_SCHEMAS)) {
 const Unlock = Type.Object({ event: Type.Literal('unlock'), door: Type.Integer() })
 
 /** Sends each message through a route. Returns what arrives, and the log. */
-async function sendAll (t: Test, send: object, messages: readonly unknown[], route: object = {}) {
+async function sendAll (t: Test, send: object, messages: unknown[], route: object = {}) {
   const { url, logs } = await startServer(t, (app) => addUntyped(app, {
     '/': {
       ...route,
       schema: { websocket: { send } },
-      websocketHandler: { init (_args, ws) { for (const message of messages) ws.send(message) } }
+      websocketHandler: {
+        init (_args, ws) {
+          for (const message of messages) ws.send(message)
+        }
+      }
     }
   }))
   const client = await connect(t, url('/'))
@@ -83,7 +87,7 @@ const codec = { opcode: 'text', encode: JSON.stringify, decode: JSON.parse }
 const FORMATS = { JSON: {}, 'a codec': { websocketOptions: { codec } } }
 
 for (const [name, route] of Object.entries(FORMATS)) {
-  void t.test(`warns once if \`send\` overwrites a value with a constant, in ${name}`, async (t) => {
+  void t.test(`warns once if \`send\` overwrites a value, in ${name}`, async (t) => {
     const messages = ['unlock', 'lock', 'open'].map((event) => ({ event, door: 1 }))
     const { received, logs } = await sendAll(t, Unlock, messages, route)
     t.strictSame(received, messages.map(() => ({ event: 'unlock', door: 1 })))

@@ -50,7 +50,7 @@ function findConstants (located: Located, path: readonly string[]): Constant[] {
   })
 }
 
-/** Returns undefined below an object with `toJSON`, whose own fields the serializer does not see. */
+/** Returns undefined below an object with `toJSON`, whose fields the serializer does not see. */
 function read (message: unknown, path: readonly string[]): unknown {
   let value = message
   for (const key of path) {

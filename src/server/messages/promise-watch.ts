@@ -1,61 +1,77 @@
+import { isAsyncFunction } from 'node:util/types'
 import { ignoreRejection } from '../foreign-value.ts'
 import { isAsyncValibot } from './async-check.ts'
 import { findCallbacks, type Callback, type CallbackSlot } from './zod-callbacks.ts'
 import { isZodSchema } from './zod.ts'
 
-/**
- * Each watched callback adds to the time of every message, and a `z.lazy` that creates a new schema
- * at each level has any number of them. Those nearest to the root are watched.
+/*
+ * Only a call shows whether a refinement or a transform returns a promise, and a synchronous parse
+ * then abandons it. A route's compilers run the declared schema and not a copy, so its callbacks
+ * are wrapped in place. Elsewhere, as in an HTTP route, a wrapper returns what its callback does.
+ *
+ * The wrappers stay, because restoring them would cost 150 ns per callback and message.
  */
-const MAX_WATCHED_CALLBACKS = 100
+
+const wrappers = new WeakSet<Callback>()
+
+/** Set while a watched function runs. */
+let onCurrentPromise: (() => void) | undefined
 
 /**
  * Wraps the validator or the serializer of a schema that must be synchronous. If a callback of zod
  * or valibot returns a promise all the same, it calls `onPromise`, and the rejection cannot end the
  * process. The result remains that of `apply`.
  *
- * `apply` runs the declared schema, whose callbacks are wrapped for the duration of each call. They
- * are looked up at the first message, because a `z.lazy` may depend on what the app loads as it
- * starts.
+ * It reads the schema at the first message, because a `z.lazy` may depend on what the app loads as
+ * it starts.
  */
 export function watchForPromises<T> (
   apply: (message: unknown) => T, schema: object, onPromise: () => void
 ): (message: unknown) => T {
   if (!isZodSchema(schema) && !isAsyncValibot(schema)) return apply
 
-  let isApplying = false
-  const watch = (callback: Callback): Callback => function (this: unknown, ...args) {
-    const result = callback.apply(this, args)
-    // zod keeps a wrapper if it compiles the schema during a call.
-    if (!(result instanceof Promise) || !isApplying) return result
-    ignoreRejection(result)
-    onPromise()
-    // The library would derive further promises from it, and abandon them too.
-    return new Promise(() => {})
-  }
-
-  let slots: ReadonlyArray<CallbackSlot & { readonly watched: Callback }> | undefined
+  let isWrapped = false
   return (message) => {
-    slots ??= findSlots(schema).map((slot) => ({ ...slot, watched: watch(slot.callback) }))
-    for (const { holder, key, watched } of slots) holder[key] = watched
-    isApplying = true
+    if (!isWrapped) {
+      isWrapped = true
+      wrapCallbacks(schema)
+    }
+    const outer = onCurrentPromise
+    onCurrentPromise = onPromise
     try {
       return apply(message)
     } finally {
-      isApplying = false
-      for (const { holder, key, callback } of slots) holder[key] = callback
+      onCurrentPromise = outer
     }
   }
 }
 
-function findSlots (schema: object): CallbackSlot[] {
-  const slots = isAsyncValibot(schema)
-    ? [{ holder: schema as never, key: '~run', callback: schema['~run'] }]
+function wrapCallbacks (schema: object): void {
+  const slots: CallbackSlot[] = isAsyncValibot(schema)
+    ? [{ holder: schema, key: '~run', callback: schema['~run'] }]
     : findCallbacks(schema)
-  return slots.filter(isWritable).slice(0, MAX_WATCHED_CALLBACKS)
+  for (const { holder, key, callback } of slots) {
+    // Schemas share their parts.
+    if (wrappers.has(callback)) continue
+    const wrapper = wrap(callback)
+    wrappers.add(wrapper)
+    // Unlike an assignment, this does not throw if the app has frozen its schema.
+    Reflect.set(holder, key, wrapper)
+  }
 }
 
-/** An app may have frozen its schemas. */
-function isWritable ({ holder, key }: CallbackSlot): boolean {
-  return Object.getOwnPropertyDescriptor(holder, key)?.writable === true
+function wrap (callback: Callback): Callback {
+  function watched (this: unknown, ...args: never[]): unknown {
+    const result = callback.apply(this, args)
+    if (!(result instanceof Promise) || onCurrentPromise === undefined) return result
+    ignoreRejection(result)
+    onCurrentPromise()
+    // The library would derive further promises from it, and abandon them too.
+    return new Promise(() => {})
+  }
+  // Both zod and this folder ask whether a callback is declared `async`.
+  if (!isAsyncFunction(callback)) return watched
+  return async function (this: unknown, ...args) {
+    return await watched.apply(this, args)
+  }
 }

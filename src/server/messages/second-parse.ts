@@ -49,6 +49,9 @@ export function guardSecondParse<T> (
     internals.run = guarded
     try {
       result = validate(value)
+    } catch (error) {
+      // A validator that rejects the promise would hide why there is one.
+      throw attempt.thrown?.error ?? error
     } finally {
       internals.run = own
     }

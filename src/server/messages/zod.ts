@@ -42,6 +42,8 @@ type Copies = Map<ZodSchema, ZodSchema>
 
 // A `z.lazy` may create a new schema at each level, so a search cannot rely on finding a cycle.
 const MAX_SEARCHED_SCHEMAS = 10_000
+// zod recurses through every level that a search has created, and would overflow the stack.
+const MAX_SEARCHED_DEPTH = 100
 
 export function isZodSchema (value: unknown): value is ZodSchema {
   return (value as Partial<ZodSchema> | null | undefined)?._zod?.run !== undefined
@@ -59,13 +61,13 @@ export function hasZodTransform (schema: unknown): boolean {
 
 /** True if the definition of a zod schema, or of one inside it, satisfies the predicate. */
 export function contains (root: unknown, predicate: (def: ZodDefinition) => boolean): boolean {
-  const schemas = new Set([root].filter(isZodSchema))
-  for (const { _zod: { def, innerType } } of schemas) {
+  const depths = new Map(isZodSchema(root) ? [[root, 0]] : [])
+  for (const [{ _zod: { def, innerType } }, depth] of depths) {
     if (predicate(def)) return true
-    if (schemas.size > MAX_SEARCHED_SCHEMAS) break
+    if (depths.size > MAX_SEARCHED_SCHEMAS || depth > MAX_SEARCHED_DEPTH) break
     const fields = keysOf(def).map((key) => def[key])
     const children = [innerType, ...fields, ...Object.values(def.shape ?? {})].flat()
-    for (const child of children.filter(isZodSchema)) schemas.add(child)
+    for (const child of children.filter(isZodSchema)) getOrAdd(depths, child, () => depth + 1)
   }
   return false
 }
