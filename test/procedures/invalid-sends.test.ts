@@ -97,6 +97,34 @@ for (const [name, sendInvalid] of Object.entries(INSIDE)) {
   })
 }
 
+void t.test('an invalid message rejects an async function that is only started', async (t) => {
+  let started: Promise<unknown> | undefined
+  const room = procedure.join({
+    message,
+    handler (_input, { send }) {
+      started = t.rejects((async () => send(null))(), { code: 'FST_WEBSOCK_UNSENDABLE' })
+    }
+  })
+  const { peer, logs } = await start(t, { room }, { zod: true })
+  t.equal(brief(await peer.enter('room', 1)), '1 ok')
+  await started
+  t.strictSame(logs, [])
+})
+
+void t.test('an invalid message is skipped in a promise with a second listener', async (t) => {
+  const room = procedure.join({
+    message,
+    async handler (_input, { send }) {
+      const sending = sendLater(send, 0)
+      sending.catch(t.error)
+      await sending
+    }
+  })
+  const { peer, logs } = await start(t, { room }, { zod: true })
+  t.equal(brief(await peer.enter('room', 1)), '1 ok')
+  t.strictSame(messagesOf(logs), [SKIPPED])
+})
+
 void t.test('an invalid message throws in the handler however stacks are formatted', async (t) => {
   const { prepareStackTrace } = Error
   t.teardown(() => { Error.prepareStackTrace = prepareStackTrace })

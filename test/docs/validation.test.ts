@@ -1,0 +1,145 @@
+import { type } from 'arktype'
+import { transformSync } from 'esbuild'
+import t from 'tap'
+import { Type } from 'typebox'
+import * as v from 'valibot'
+import { z } from 'zod'
+import { connect } from '../helpers/client.ts'
+import { addUntyped, startServer } from '../helpers/server.ts'
+import { gate } from '../helpers/until.ts'
+import { outcomeOf, serve } from '../procedures/libraries.ts'
+import { brief, procedure, start } from '../procedures/server.ts'
+import { namedBlocksOf, readPage } from './pages.ts'
+
+const echo = (input: unknown): unknown => input
+
+/** Runs the guide's `compilers.ts`, and returns its exports. */
+function loadCompilers (): any {
+  const blocks = namedBlocksOf(readPage('docs/guides/validation.md'))
+  const source = blocks.find(({ name }) => name === 'compilers.ts')?.text ?? ''
+  const { code } = transformSync(source, { loader: 'ts', format: 'cjs' })
+  const module = { exports: {} }
+  // eslint-disable-next-line no-new-func -- the code is that of the guide
+  new Function('module', code)(module)
+  return module.exports
+}
+
+const { validatorCompiler, serializerCompiler } = loadCompilers()
+
+const USERS = {
+  zod: z.object({ name: z.string() }),
+  valibot: v.object({ name: v.string() }),
+  ArkType: type({ name: 'string' }).onDeepUndeclaredKey('delete')
+}
+
+for (const [library, User] of Object.entries(USERS)) {
+  void t.test(`the compilers validate and strip a procedure with ${library}`, async (t) => {
+    const { api, logs } = await serve(t, validatorCompiler, {
+      echo: procedure.query({ input: User, handler: echo }),
+      me: procedure.query({ output: User, handler: () => ({ name: 'ann', hash: 'secret' }) })
+    })
+    t.strictSame(await api.echo({ name: 'ann', isAdmin: true }), { name: 'ann' })
+    t.match(await outcomeOf(api.echo({ name: 1 })), {
+      statusCode: 400, issues: [{ path: ['name'] }]
+    })
+    t.strictSame(await api.me(), { name: 'ann' })
+    t.strictSame(logs, [])
+  })
+
+  void t.test(`the compilers validate and strip messages with ${library}`, async (t) => {
+    const server = await startServer(t, (app) => {
+      app.setValidatorCompiler(validatorCompiler)
+      app.setSerializerCompiler(serializerCompiler)
+      addUntyped(app, {
+        '/': {
+          schema: { websocket: { receive: User, send: User } },
+          websocketHandler: { handleIn: (user, _state, ws) => ws.push({ ...user, hash: 'secret' }) }
+        }
+      })
+    })
+    const client = await connect(t, server.url('/'))
+    t.strictSame(await client.askJson({ name: 'ann' }), { name: 'ann' })
+    client.send({ name: 1 })
+    t.equal((await client.closed).code, 1008)
+  })
+}
+
+async function isAllowed (name: string): Promise<boolean> {
+  if (name === 'bob') throw new Error('no database')
+  return name !== 'admin'
+}
+
+const ASYNC_NAMES = {
+  zod: z.string().refine(isAllowed),
+  valibot: v.pipeAsync(v.string(), v.checkAsync(isAllowed))
+}
+
+for (const [library, input] of Object.entries(ASYNC_NAMES)) {
+  void t.test(`the compilers work with an async input of ${library}`, async (t) => {
+    const { api, logs } =
+      await serve(t, validatorCompiler, { echo: procedure.query({ input, handler: echo }) })
+    t.equal(await api.echo('ann'), 'ann')
+    t.equal((await outcomeOf(api.echo('admin'))).statusCode, 400)
+    t.equal((await outcomeOf(api.echo('bob'))).statusCode, 500)
+    t.strictSame(logs.map(({ err }) => err?.message), ['no database'])
+  })
+}
+
+void t.test('with the compilers, the log has the error that a transform throws', async (t) => {
+  const input = z.string().transform(() => { throw new Error('broken') })
+  const { api, logs } =
+    await serve(t, validatorCompiler, { echo: procedure.query({ input, handler: echo }) })
+  t.equal((await outcomeOf(api.echo('ann'))).statusCode, 500)
+  t.strictSame(logs.map(({ err }) => err?.message), ['broken'])
+})
+
+void t.test('TypeBox changes no input, and checks no constraint of an output', async (t) => {
+  const fields = { n: Type.Number(), role: Type.Optional(Type.String({ default: 'user' })) }
+  const strict = Type.Object(fields, { additionalProperties: false })
+  const { api } = await serve(t, 'typebox', {
+    open: procedure.query({ input: Type.Object(fields), handler: echo }),
+    strict: procedure.query({ input: strict, handler: echo }),
+    long: procedure.query({ output: Type.String({ maxLength: 1 }), handler: () => 'long' })
+  })
+  t.strictSame(await api.open({ n: 1, isAdmin: true }), { n: 1, isAdmin: true })
+  t.equal((await outcomeOf(api.open({ n: '1' }))).statusCode, 400)
+  t.equal((await outcomeOf(api.strict({ n: 1, isAdmin: true }))).statusCode, 400)
+  t.equal(await api.long(), 'long')
+})
+
+void t.test('zod changes an input, and checks the constraints of what is sent', async (t) => {
+  const Short = z.string().max(1)
+  const input = z.object({ n: z.coerce.number(), role: z.string().default('user') })
+  const { peer } = await start(t, {
+    echo: procedure.query({ input, handler: echo }),
+    long: procedure.query({ output: Short, handler: () => 'long' })
+  }, {
+    zod: true,
+    schemas: { receive: z.object({}), send: Short },
+    handler: { handleIn: (_message, _state, ws) => ws.push('long') }
+  })
+  t.strictSame((await peer.ask('echo', { n: '1', isAdmin: true })).result, { n: 1, role: 'user' })
+  t.equal(brief(await peer.ask('long')), 'long 500')
+  peer.send({})
+  t.equal((await peer.client.closed).code, 1011)
+})
+
+void t.test('a call that is cancelled in the queue is validated, and never handled', async (t) => {
+  const steps: string[] = []
+  const released = gate()
+  const { peer } = await start(t, {
+    block: procedure.mutation({ handler: () => released.opened }),
+    find: procedure.use(() => { steps.push('middleware') }).query({
+      input: z.string().refine(async () => steps.push('refinement')),
+      handler: () => steps.push('handler')
+    })
+  }, { zod: true })
+  peer.call('block', 1)
+  peer.call('find', 2, 'ann')
+  peer.leave(2)
+  // The pong shows that the server has read the frames before the ping.
+  await new Promise((resolve) => peer.client.socket.once('pong', resolve).ping())
+  released.open()
+  t.strictSame((await peer.rest()).sort(), ['1 ok', '2 499'])
+  t.strictSame(steps, ['refinement'])
+})
