@@ -117,7 +117,8 @@ function buildEncodeMessage (options: EncodeOptions): Encode {
       rejectPromise(data, json ? 'the serializer of the `send` schema' : '`encode` of the codec')
       if (json) rejectLostContent(message, data)
     } catch (cause) {
-      const error = new FST_WEBSOCK_UNSENDABLE(describe(message, union) + messageOf(cause))
+      const reason = describe(message, union) + messageOf(cause) + stringifyHintFor(message)
+      const error = new FST_WEBSOCK_UNSENDABLE(reason)
       throw Object.assign(error, { cause })
     }
     if (typeof data === 'string' && opcode !== 'binary') return { opcode: 'text', data }
@@ -180,4 +181,10 @@ function describe (message: unknown, union: DiscriminatedUnion | undefined): str
     // A getter has thrown. The caller is already reporting that error.
     return ''
   }
+}
+
+/** Ends the error message for a string that looks like a serialized message. Otherwise empty. */
+function stringifyHintFor (message: unknown): string {
+  const isJson = typeof message === 'string' && /^[{[]/.test(message)
+  return isJson ? '. Pass the message itself, without JSON.stringify' : ''
 }
