@@ -48,6 +48,8 @@ void t.test('an append that was retried on another node is stored once', async (
   await clock.advance(130_000)
   const broadcast = (text: string) => other.app.websock.broadcast(JOB, { text }, { id: text })
   await Promise.all(countUp(JOB.keep.messages).map((n) => broadcast(`other ${n}`)))
+  // On a busy machine, those promises time out while their messages are still queued.
+  await until(() => other.app.websock.stats().kept.held === 0, 'the other messages are stored')
   const newest = await broadcast('newest')
   network.goUp(engine)
   await until(() => cutOff.app.websock.stats().kept.held === 0, 'the flush')
