@@ -149,11 +149,11 @@ void t.test("another library's later wrapper of `emit` stays, and keeps working"
 void t.test('@fastify/restartable restarts the app, and no listeners pile up', async (t) => {
   const network = new MemoryNetwork()
   let version = 0
-  const app = await restartable(async (createApp, options) => {
-    const app = createApp(options)
+  const app = await restartable(async (createApp: () => FastifyInstance) => {
+    const app = createApp()
     await addGreeter(app, `version ${++version}`, { engine: network.createEngine() })
     return app
-  })
+  }, {})
   t.teardown(() => app.close())
   await app.listen({ port: 0, host: '127.0.0.1' })
   const before = patchesOf(app.server).filter((patch) => typeof patch === 'number')
@@ -172,13 +172,13 @@ void t.test('a restart does not wait for the requests of the new app', async (t)
   const network = new MemoryNetwork()
   const terminated = gate()
   let isRestarted = false
-  const app = await restartable(async (createApp, options) => {
-    const app = createApp(options)
+  const app = await restartable(async (createApp: () => FastifyInstance) => {
+    const app = createApp()
     const websockOptions = { engine: network.createEngine(), drain: { timeoutMs: 600_000 } }
     await addGreeter(app, 'hello', websockOptions, () => terminated.opened)
     app.get('/events', (_request, reply) => { reply.hijack().raw.flushHeaders() })
     return app
-  })
+  }, {})
   t.teardown(() => app.close())
   await app.listen({ port: 0, host: '127.0.0.1' })
   const client = await connect(t, urlOf(app.server))
