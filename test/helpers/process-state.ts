@@ -19,6 +19,8 @@ const SHARED: Readonly<Record<string, object>> = {
   'node:timers': timers,
   'node:timers/promises': timerPromises
 }
+/** Libraries such as Zod, Vue and ArkType define these globals for themselves when they load. */
+const OF_A_LIBRARY = /^(__|\$)/
 /** A listener for one of these could hide an error. */
 const EVENTS = ['uncaughtException', 'unhandledRejection', 'warning']
 /** How long sockets and timers may keep the process alive after a file's last test. */
@@ -46,8 +48,7 @@ function readGlobals (): Map<string, unknown> {
   const values = new Map<string, unknown>()
   for (const [name, object] of Object.entries(SHARED)) {
     for (const key of Object.getOwnPropertyNames(object)) {
-      // Libraries such as Zod, Vue and tslib define these for themselves when they load.
-      if (!key.startsWith('__')) values.set(`${name}.${key}`, Reflect.get(object, key))
+      if (!OF_A_LIBRARY.test(key)) values.set(`${name}.${key}`, Reflect.get(object, key))
     }
   }
   for (const event of EVENTS) values.set(`a listener for ${event}`, process.listenerCount(event))
