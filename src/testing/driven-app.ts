@@ -36,8 +36,8 @@ export class DrivenApp {
     if (internals === undefined) {
       throw new FST_WEBSOCK_UNEXPECTED('an app without fastify-websock: register it first')
     }
-    const drivenApp = drivenApps.get(app.server) ?? new DrivenApp(app, internals)
-    drivenApps.set(app.server, drivenApp)
+    const drivenApp = drivenApps.get(internals) ?? new DrivenApp(app, internals)
+    drivenApps.set(internals, drivenApp)
     return drivenApp
   }
 
