@@ -188,3 +188,105 @@ test('the close frame waits for a query that preceded the shutdown', async (t, c
   await turns()
   t.strictSame(client.received, ['{"$reply":"1","result":"early"}'])
 })
+
+test('a task that asks behind the close frame does not cost the other messages', async (t) => {
+  const route = await new Recorder().start(t, FINISH, {
+    handleIn ({ data }, _state, ws) { if (data === 'asks') ws.run(() => ws.ask({})) }
+  })
+  void route.drain()
+  await route.untilCloseFrame()
+  await route.send('asks', 'slow', 'a')
+  await until(() => route.warnings.length > 0)
+  route.release()
+  await route.sendClose()
+  await route.closingEntry()
+  t.strictSame(route.events, ['asks', 'slow', 'a', 'terminate shutdown'])
+  t.match(route.warnings, [{ msg: /interrupted a task/ }])
+})
+
+test('a task of an info gets its second, and one in the last second warns', async (t, clock) => {
+  const aborted: boolean[] = []
+  const route = await new Recorder().start(t, FINISH, {
+    async handleInfo (_info, _state, ws) {
+      await pause(1500)
+      ws.run((signal) => { aborted.push(signal.aborted) })
+    }
+  })
+  for (let count = 0; count < 3; count++) route.ws.post('work')
+  await turns()
+  void route.drain()
+  await pass(clock, 3000)
+  t.strictSame([aborted, route.warnings], [[false, false], []])
+  await pass(clock, 1500)
+  t.strictSame(aborted, [false, false, true])
+  t.match(route.warnings, [{ msg: /interrupted a task/ }])
+})
+
+test('endless infos do not keep out what a closing client has kept', async (t, clock) => {
+  const route = await new Recorder().start(t, FINISH, {
+    handleInfo (info, _state, ws) { ws.post(info) }
+  }, `/?${TOKEN}`)
+  route.ws.post('again')
+  void route.drain()
+  await route.send(TOKEN)
+  await pass(clock, 2500)
+  await route.untilCloseFrame()
+  await route.send('kept')
+  await route.sendClose()
+  await route.closingEntry()
+  t.strictSame(route.events, ['kept', 'terminate shutdown'])
+})
+
+test('the close frame waits for a confirmation behind a full mailbox', async (t, clock) => {
+  const options = { ...FINISH, maxMailboxLength: 1 }
+  const route = await new Recorder().start(t, options, {}, `/?${TOKEN}`)
+  await route.send('slow', 'a', 'b')
+  void route.drain()
+  route.write('c', TOKEN)
+  await pass(clock, 3000)
+  route.release()
+  await until(() => route.events.length >= 3)
+  t.match(route.wire.slice(0, 4), [TOKEN, 'got slow', 'got a', 'got b'])
+})
+
+test('warns when drain.timeoutMs destroys a socket with unread bytes', async (t, clock) => {
+  const route = await new Recorder().start(t, FINISH)
+  route.ws.pause()
+  const drained = route.server.app.websock.drain({ timeoutMs: 1000 })
+  await pass(clock, 1000)
+  await drained
+  t.match(route.warnings, [{ msg: /timed out/, connections: 1, routes: ['/'] }])
+})
+
+for (const honoursSignal of [true, false]) {
+  const kind = honoursSignal ? 'are aborted' : 'ignore their signal'
+  test(`counts the concurrent mutations of a backlog that ${kind}`, async (t, clock) => {
+    let started = 0
+    let stored = 0
+    const save = createProcedure().mutation({
+      concurrent: true,
+      async handler (_input, { signal }) {
+        started++
+        if (honoursSignal) signal.throwIfAborted()
+        await pause(900)
+        if (honoursSignal) signal.throwIfAborted()
+        stored++
+      }
+    })
+    const { app, logs, url } = await startServer(t, (app) => {
+      app.get('/', { websocketHandler: { procedures: { save } } })
+    }, { websock: { ...FINISH, maxConcurrentCalls: 1 } })
+    const calls = Array.from({ length: 10 }, (_, ref) => ({ $call: 'save', ref: String(ref) }))
+    const client = await connectAndSend(t, url(`/?${TOKEN}`), ...calls)
+    await until(() => app.websock.stats().routes['/']?.messagesReceived === 10)
+    const drained = app.websock.drain()
+    client.send(await client.next())
+    await pass(clock, 5000)
+    await client.closed
+    const handled = honoursSignal ? stored : started
+    await clock.runUntilSettled(drained)
+    t.equal(handled, honoursSignal ? 4 : 6)
+    t.hasStrict(logs.at(-1), { messagesUnhandled: 10 - handled })
+    t.strictSame(logs.filter(({ level }) => level > 40), [], 'no call is blamed')
+  })
+}

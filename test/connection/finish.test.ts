@@ -69,6 +69,7 @@ void t.test('an info that stops the connection drops and counts what follows it'
   await route.sendClose()
   await drained
   t.strictSame(route.events, ['slow', 'allowed', 'terminate normal'])
+  t.notMatch(route.warnings[0]?.msg, 'shutdownMessages', 'the route has that option already')
   t.hasStrict(route.warnings, [{ messagesUnhandled: 1 }])
 })
 
@@ -83,6 +84,21 @@ void t.test('counts a message whose ws.ask fails because it crossed the close', 
   await drained
   t.strictSame(route.events, ['terminate shutdown'])
   t.hasStrict(route.warnings, [{ messagesUnhandled: 1 }])
+})
+
+void t.test('replace() sends its close frame, and waits for messages in transit', async (t) => {
+  const route = await new Recorder().start(t, FINISH)
+  await route.send('slow')
+  const drained = route.drain()
+  const replaced = route.server.app.websock.ref(route.ws.id).replace()
+  await route.untilCloseFrame()
+  await route.send('in transit')
+  await route.sendClose()
+  route.release()
+  t.equal(await replaced, true)
+  t.strictSame(route.events, ['slow', 'in transit', 'terminate shutdown'])
+  t.strictSame(route.wire, ['close 1008 replaced'])
+  await drained
 })
 
 void t.test('the close frame follows the confirmation of a handover', async (t) => {
@@ -115,6 +131,21 @@ void t.test('only the confirmation is exempt from the rate limit', async (t) => 
     await drained
     t.strictSame(route.events, events)
   }
+})
+
+void t.test('a compressed confirmation and the close frame pass an empty bucket', async (t) => {
+  const rateLimit = { messages: 1, intervalMs: 3_600_000 }
+  const route = await new Recorder().start(t, { ...FINISH, rateLimit, compress: true })
+  route.client.socket.destroy()
+  await route.closingEntry()
+  const client = await connect(t, route.server.url(`/?${TOKEN}`), {
+    perMessageDeflate: { threshold: 0 }
+  })
+  await client.ask('a')
+  const drained = route.drain()
+  client.send(await client.next())
+  await drained
+  t.strictSame(route.events.slice(1), ['a', 'terminate shutdown'])
 })
 
 for (const [why, options] of Object.entries({

@@ -15,7 +15,10 @@ interface Action { type: string, bytes?: number }
 interface Command extends Action { async?: boolean, actions?: readonly Action[], length?: number }
 interface Scripted extends MailboxItem { n: number, async: boolean, actions: readonly Action[] }
 type Frame = Scripted & { readonly bytes: number }
-type Tested = Pick<Mailbox<Scripted>, 'post' | 'offer' | 'close' | 'retain'>
+interface Tested extends Pick<Mailbox<Scripted>, 'post' | 'offer'> {
+  close (): void
+  retain (isKept: (item: Scripted) => boolean): void
+}
 
 interface Limits { maxMailboxLength: number, maxMailboxBytes: number, maxMailboxInfos: number }
 

@@ -3,7 +3,7 @@ import t from 'tap'
 import { createProcedure } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'
 import { frame } from '../helpers/raw.ts'
-import { startServer } from '../helpers/server.ts'
+import { startServer, startUntyped } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
 import { test } from '../pubsub/frozen-clock.ts'
 import { pass, PATIENT, pause, Recorder } from './shutdown-helpers.ts'
@@ -96,6 +96,25 @@ void t.test('counts calls, but not the control messages of procedures', async (t
   saved.open()
   await drained
   t.strictSame(logs.map((entry) => entry['messagesUnhandled']), [1])
+})
+
+void t.test('does not count an answer to ws.ask that crosses the close frame', async (t) => {
+  const { app, logs, url } = await startUntyped(t, {
+    schema: { websocket: { send: { type: 'object' }, receive: { type: 'object' } } },
+    websocketHandler: {
+      handleIn (_message, _state, ws) {
+        ws.run(() => ws.ask({}))
+        setImmediate(() => ws.close())
+      }
+    }
+  }, { level: 'info', websock: PATIENT })
+  const client = await connect(t, url('/'))
+  client.socket.once('message', (question) => client.send(String(question)))
+  client.send({})
+  await client.closed
+  await app.close()
+  t.equal(client.received.length, 1)
+  t.strictSame(logs.filter((entry) => 'messagesUnhandled' in entry), [])
 })
 
 test('a backlog that outlasts terminateTimeoutMs is not blamed on a callback', async (t, clock) => {

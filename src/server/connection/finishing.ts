@@ -1,5 +1,18 @@
 import type { CloseFrame } from '../handler/result.ts'
-import type { Connection } from './connection.ts'
+import type { ConnectionCore } from './core.ts'
+import type { PendingQuestions } from './pending-questions.ts'
+import type { ConnectionOptions } from './ports.ts'
+import type { Tasks } from './tasks.ts'
+
+export interface FinishingOwner extends ConnectionCore {
+  readonly options: ConnectionOptions
+  readonly delivered: number
+  readonly tasks: Tasks
+  readonly questions: PendingQuestions
+  readonly askedQuestions: PendingQuestions | undefined
+  readonly hasPendingQuestions: boolean
+  workEnded (): void
+}
 
 /**
  * The phase `draining` of a route with `shutdownMessages: 'finish'`. The mailbox stays open, so
@@ -7,15 +20,17 @@ import type { Connection } from './connection.ts'
  * owns the phase and its time limit.
  */
 export class Finishing {
-  readonly #connection: Connection
+  readonly #connection: FinishingOwner
   readonly #closeFrame: CloseFrame
   /** Whether the client has confirmed the handover, and so keeps its new messages. */
   #hasHandedOver = false
   /** Whether half of the time limit has passed. */
   #isLate = false
+  /** While it is late and only infos are left, the value of `delivered` after those infos. */
+  #lastInfo: number | undefined
   #closeSentAt: number | undefined
 
-  constructor (connection: Connection, closeFrame: CloseFrame) {
+  constructor (connection: FinishingOwner, closeFrame: CloseFrame) {
     this.#connection = connection
     this.#closeFrame = closeFrame
   }
@@ -57,8 +72,8 @@ export class Finishing {
     return true
   }
 
-  /** Gives the tasks and questions of a message as much time as those of earlier messages. */
-  messageStarts (): void {
+  /** Gives a new message or task as much time for its tasks and questions as earlier ones had. */
+  workStarts (): void {
     const { askedQuestions, tasks, transport } = this.#connection
     if (tasks.restartGracePeriod() && transport.queue.open) askedQuestions?.reopen()
   }
@@ -70,16 +85,31 @@ export class Finishing {
 
   /** Called between callbacks, whenever the connection may have become idle. */
   advance (): void {
-    const { io: { loop }, mailbox, questions, transport } = this.#connection
+    const { delivered, mailbox, transport } = this.#connection
     if (mailbox.closed) return
-    if (transport.queue.open && this.#isCloseFrameDue) {
-      this.#closeSentAt = loop.now()
-      questions.end()
-      transport.halfClose(this.#closeFrame.code, this.#closeFrame.reason)
-    }
     // Infos may never end, for example when each one posts the next.
-    const hasOnlyInfos = mailbox.length > 0 && mailbox.frames === 0
-    if (this.#isLate && hasOnlyInfos && !this.expectsMessages) mailbox.seal()
+    const hasOnlyLateInfos = this.#isLate && this.#hasOnlyInfos
+    this.#lastInfo = hasOnlyLateInfos ? this.#lastInfo ?? delivered + mailbox.length : undefined
+    if (transport.queue.open && this.#isCloseFrameDue) this.sendCloseFrame(this.#closeFrame)
+    if (this.#hasOnlyNewInfos && !this.awaitsCloseFrame) mailbox.seal()
+  }
+
+  /** Does nothing if one has been sent. The client's messages are still read and handled. */
+  sendCloseFrame ({ code, reason }: CloseFrame): void {
+    const { io: { loop }, questions, transport } = this.#connection
+    this.#closeSentAt ??= loop.now()
+    questions.end()
+    transport.halfClose(code, reason)
+  }
+
+  /** A task that has not been cancelled may still post the result of a message. */
+  get #hasOnlyInfos (): boolean {
+    const { mailbox, tasks } = this.#connection
+    return mailbox.length > 0 && mailbox.frames === 0 && (!tasks.running || tasks.awaitsCancelled)
+  }
+
+  get #hasOnlyNewInfos (): boolean {
+    return this.#lastInfo !== undefined && this.#connection.delivered >= this.#lastInfo
   }
 
   /**
@@ -89,11 +119,15 @@ export class Finishing {
    */
   get #isCloseFrameDue (): boolean {
     const { hasPendingQuestions, mailbox, options, tasks, transport } = this.#connection
+    const awaitsHandover = options.handoverToken !== undefined && !this.#hasHandedOver
     const isIdle = mailbox.length === 0 && !hasPendingQuestions && !tasks.running
-    if (isIdle && (options.handoverToken === undefined || this.#hasHandedOver)) return true
+    if (isIdle && !awaitsHandover) return true
     if (!this.#isLate) return false
     // A client that does not read would keep its queued messages from being handled.
     if (mailbox.frames > 0 && transport.queue.overHighWaterMark) return true
-    return !this.#hasHandedOver && !tasks.hasEarlyCalls && mailbox.first?.callback !== 'handleDrain'
+    if (tasks.hasEarlyCalls || mailbox.first?.callback === 'handleDrain') return false
+    if (this.#hasHandedOver) return this.#hasOnlyNewInfos
+    // The confirmation may be behind messages that have not been read yet.
+    return !awaitsHandover || (mailbox.frames === 0 && !transport.readingPaused)
   }
 }

@@ -1,7 +1,13 @@
 import { TEXT_PING } from '../../wire/text-ping.ts'
-import { mayBeControl } from '../procedures/calls.ts'
-import { readControl } from '../procedures/parse.ts'
+import { isControl, mayBeControl } from '../procedures/calls.ts'
+import type { PendingQuestions } from './pending-questions.ts'
 import type { ConnectionOptions, MessagePart, RouteContext } from './ports.ts'
+
+interface Receiver {
+  readonly askedQuestions: PendingQuestions | undefined
+  readonly options: ConnectionOptions
+  readonly route: RouteContext
+}
 
 const CONTROL_TEXT = /^\{\s*"\$(ack|leave)"/
 
@@ -11,14 +17,15 @@ const CONTROL_TEXT = /^\{\s*"\$(ack|leave)"/
  * this, because no code of the application may see it.
  */
 export function isForLibrary (
-  { options, route }: { readonly options: ConnectionOptions, readonly route: RouteContext },
-  input: unknown,
-  bytes: number
+  { askedQuestions, options, route }: Receiver, input: unknown, bytes: number
 ): boolean {
-  const isToken = typeof input === 'string' && input === options.handoverToken
-  if (isToken || input === TEXT_PING) return true
-  if (route.replies === undefined) return false
-  if (typeof input === 'string') return CONTROL_TEXT.test(input)
+  const hasControls = route.replies !== undefined
+  if (typeof input === 'string') {
+    if (input === TEXT_PING || input === options.handoverToken) return true
+    const isAnswer = askedQuestions?.isMentionedIn(input) === true
+    return isAnswer || (hasControls && CONTROL_TEXT.test(input))
+  }
+  if (!hasControls) return false
   if (Buffer.isBuffer(input)) return mayBeControl(input, bytes)
-  return readControl((input as MessagePart).message) !== undefined
+  return isControl((input as MessagePart).message)
 }

@@ -76,8 +76,11 @@ export class PendingQuestions {
 
   /** Returns false if a frame certainly holds no response, and so need not be decoded yet. */
   mayBeAnswer (frame: string | Buffer): boolean {
-    return !this.#canSearchText || typeof frame !== 'string' || frame.includes(this.#prefix)
+    return !this.#canSearchText || typeof frame !== 'string' || this.isMentionedIn(frame)
   }
+
+  /** Whether a text frame has the ref of one of this connection's requests. */
+  isMentionedIn (text: string): boolean { return text.includes(this.#prefix) }
 
   /** Consumes a decoded message if it is a response, even a late one. Returns whether it is. */
   takeAnswer (answer: unknown): boolean {

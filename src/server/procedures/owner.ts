@@ -19,4 +19,5 @@ export type CallsOwner = ExchangeOwner & ScopesOwner & Pick<AsyncContext, 'enter
   readonly hasRunningTasks: boolean
   readonly hasOverflowed: boolean
   refundMessage (bytes: number): void
+  messageInterrupted (): void
 }

@@ -34,6 +34,8 @@ export class CallResources implements BufferedBytes {
     return (this.#listeners ??= new Listeners(this.connection.route.topics))
   }
 
+  /** The calls other than streams that wait for a slot. */
+  get waitingCalls (): object[] { return this.#otherSlots?.waiting ?? [] }
   get endedStreams (): EndedStreams { return (this.#endedStreams ??= new EndedStreams()) }
   get cleanups (): CleanupQueue { return (this.#cleanups ??= new CleanupQueue(this.connection)) }
 

@@ -15,6 +15,8 @@ export class Slots {
 
   get isFull (): boolean { return this.#running.size >= this.#max }
 
+  get waiting (): object[] { return [...this.#waiting.keys()] }
+
   take (call: object): void { this.#running.add(call) }
 
   /** Calls `start` when the call has got a slot. Throws if there is no room for its input. */
