@@ -27,12 +27,17 @@ export interface NodeSettings extends ClusterOptions {
   readonly logFile: string
 }
 
+export interface Handled extends Numbered {
+  /** The process that has handled the message. */
+  readonly pid: number
+}
+
 export interface Cluster {
   readonly url: string
-  /** Shuts a node down, and starts another on its port when it has exited. */
-  readonly restart: (index: 0 | 1) => Promise<void>
+  /** Shuts a node down, and starts another on its port. Resolves with the shutdown's duration. */
+  readonly restart: (index: 0 | 1) => Promise<number>
   /** The messages that the nodes have handled, in the order in which their handlers finished. */
-  readonly readMessages: () => Numbered[]
+  readonly readMessages: () => Handled[]
   readonly readLog: () => LogLine[]
 }
 
@@ -53,10 +58,13 @@ export async function startCluster (t: Teardown, options: ClusterOptions): Promi
   return {
     url: `ws://127.0.0.1:${network.port}`,
     async restart (index) {
+      const startedAt = performance.now()
       nodes[index].child.kill('SIGTERM')
       const code = await nodes[index].exited
       if (code !== 0) throw new Error(`the node has exited with ${code}`)
+      const shutdownMs = Math.round(performance.now() - startedAt)
       nodes[index] = await startNode(ports[index])
+      return shutdownMs
     },
     readMessages: () => readLines(files.messagesFile),
     readLog: () => readLines(files.logFile)

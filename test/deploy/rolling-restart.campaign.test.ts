@@ -6,17 +6,24 @@ import { skipWithout } from '../helpers/browser.ts'
 import { FUZZ_SEED, randomFrom } from '../helpers/random.ts'
 import type { LogLine } from '../helpers/server.ts'
 import { untilAnswered } from '../helpers/until.ts'
-import { startCluster, type ClusterOptions } from './cluster.ts'
+import { startCluster, type ClusterOptions, type Handled } from './cluster.ts'
 import { countFigures, type Figures } from './figures.ts'
 import { openLibraryLink } from './library-link.ts'
 import { KINDS, type Kind } from './node.ts'
 import { PlainLink } from './plain-link.ts'
-import { Traffic, type Pattern } from './traffic.ts'
+import { Traffic, type Pattern, type Report } from './traffic.ts'
 
 const CLIENTS_PER_KIND = 25
 /** Longer than the 5 s after which the client resets its backoff, as between real restarts. */
 const TRAFFIC_MS = 5_500
-const RECONNECT_TIMEOUT_MS = 60_000
+/**
+ * A limit that a slow machine does not reach. Calls need it too: the client cancels one that times
+ * out, which the figures would count as lost.
+ */
+const TIMEOUT_MS = 60_000
+const FINISH = {
+  shutdownMessages: 'finish', terminateTimeoutMs: TIMEOUT_MS, drain: { timeoutMs: TIMEOUT_MS }
+} as const
 const PATTERNS = {
   'steady traffic': { intervalMs: 40, size: 1 },
   bursts: { intervalMs: 2_000, size: 50 }
@@ -28,7 +35,14 @@ interface Run extends ClusterOptions {
   readonly pattern: Pattern
 }
 
-interface Result extends Record<Kind, Figures & { readonly logged: number }> {
+interface RunFigures extends Figures {
+  /** Messages that one process has handled after a later one of their client. */
+  readonly outOfOrderOnNode: number
+  /** The sum of `messagesUnhandled` in the entries `websocket closed`. */
+  readonly logged: number
+}
+
+interface Result extends Record<Kind, RunFigures> {
   readonly warnings: readonly LogLine[]
 }
 
@@ -37,12 +51,14 @@ const testOptions = { skip: skipWithout('nginx'), timeout: 180_000 }
 
 for (const [name, pattern] of Object.entries(PATTERNS)) {
   void t.test(`${name}: with the options, no message is lost`, testOptions, async (t) => {
-    const options = { shutdownMessages: 'finish' } as const
-    const result = await measure(t, { options, handover: true, pattern })
+    const result = await measure(t, { options: FINISH, handover: true, pattern })
     for (const kind of KINDS) {
-      t.hasStrict(result[kind], { lost: 0, logged: 0, surplus: 0, outOfOrder: 0 }, kind)
+      t.hasStrict(result[kind], { lost: 0, logged: 0, surplus: 0, outOfOrderOnNode: 0 }, kind)
     }
-    t.equal(result.library.unanswered, 0, 'with a handover, each call that is sent gets its reply')
+    // nginx ends a tunnel at the client's FIN, so a plain client can reach the next node while the
+    // old one is still handling its messages.
+    t.equal(result.library.outOfOrder, 0, 'with a handover, the order also holds across nodes')
+    t.hasStrict(result.library, { unanswered: 0, unsent: 0 }, 'and each call gets its reply')
     t.strictSame(result.warnings, [])
   })
 
@@ -78,7 +94,7 @@ async function measure (t: Test, run: Run): Promise<Result> {
   const { handover, pattern, ...clusterOptions } = run
   const cluster = await startCluster(t, clusterOptions)
   const library = startClients(t, 0, () =>
-    openLibraryLink(`${cluster.url}/library`, { WebSocket, handover }))
+    openLibraryLink(`${cluster.url}/library`, { WebSocket, handover, callTimeoutMs: TIMEOUT_MS }))
   const plain = startClients(t, CLIENTS_PER_KIND, () =>
     new PlainLink(`${cluster.url}/plain`, random))
   const clients = [...library, ...plain]
@@ -87,7 +103,7 @@ async function measure (t: Test, run: Run): Promise<Result> {
   for (const client of clients) client.start(pattern, random(pattern.intervalMs))
   for (const index of [0, 1] as const) {
     await later(TRAFFIC_MS)
-    await cluster.restart(index)
+    t.comment(`the shutdown of node ${index} took ${await cluster.restart(index)} ms`)
     await untilOpen(clients)
   }
   await Promise.all(clients.map((client) => client.finish()))
@@ -95,10 +111,14 @@ async function measure (t: Test, run: Run): Promise<Result> {
   const messages = cluster.readMessages()
   const log = cluster.readLog()
   const closings = log.filter(({ msg }) => msg === 'websocket closed')
-  function summarize (kind: Kind, ofKind: readonly Traffic[]): Result[Kind] {
+  function summarize (kind: Kind, ofKind: readonly Traffic[]): RunFigures {
     const reports = ofKind.map(({ report }) => report)
     const closed = closings.filter(({ route }) => route === `/${kind}`)
-    const figures = { ...countFigures(reports, messages), logged: sumUnhandled(closed) }
+    const figures = {
+      ...countFigures(reports, messages),
+      outOfOrderOnNode: countOutOfOrderOnNode(reports, messages),
+      logged: sumUnhandled(closed)
+    }
     const text = Object.entries(figures).map(([name, value]) => `${name} ${value}`).join(', ')
     t.comment(`${kind} clients: ${text}`)
     return figures
@@ -123,7 +143,13 @@ function startClients (t: Test, firstId: number, openLink: () => Traffic['link']
 
 async function untilOpen (clients: readonly Traffic[]): Promise<void> {
   const countOffline = async () => clients.filter(({ link }) => !link.isOpen()).length
-  await untilAnswered(countOffline, (count) => count === 0, RECONNECT_TIMEOUT_MS)
+  await untilAnswered(countOffline, (count) => count === 0, TIMEOUT_MS)
+}
+
+function countOutOfOrderOnNode (reports: readonly Report[], messages: readonly Handled[]): number {
+  return [...new Set(messages.map(({ pid }) => pid))]
+    .map((pid) => countFigures(reports, messages.filter((message) => message.pid === pid)))
+    .reduce((sum, { outOfOrder }) => sum + outOfOrder, 0)
 }
 
 function sumUnhandled (entries: readonly LogLine[]): number {
