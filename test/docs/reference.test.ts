@@ -121,7 +121,7 @@ void t.test('the grace period for Kubernetes covers the longest app.close()', as
 void t.test('each documented log message is listed once and exists in src/', async (t) => {
   const source = readdirSync(join(ROOT, 'src'), { recursive: true })
     .filter((name) => String(name).endsWith('.ts'))
-    .map((name) => readPage(join('src', String(name))).replace(/' \+\n\s*'/g, ''))
+    .map((name) => readPage(join('src', String(name))).replace(/' \+\n\s*['`]/g, ''))
     .join('\n')
   const rows = readPage('docs/reference/log-messages.md')
     .matchAll(/^\| (.+?) \| (?:debug|info|warn|error)\b/gm)
