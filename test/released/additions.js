@@ -35,6 +35,7 @@ const GROWING_TYPES = {
 const NEW_LOG_MESSAGES = {
   '0.7.0': [/the `info` schema has a transform/, /lost publications were not announced/],
   '1.0.0': [
+    /a schema of messages has an async refinement or transform/,
     /a shutdown has dropped received messages/,
     /publications are lost: too many wait for the broker/
   ]

@@ -63,6 +63,12 @@ module.exports = {
     'an engine with a log without appendOnce, whose kept topics are slow': SLOW_KEPT_TOPICS,
     'an engine with no log, whose kept topics are slow': SLOW_KEPT_TOPICS
   },
+  'test/pubsub/kept-abandoned.test.ts': {
+    'an append that was retried on another node is stored once': {
+      releases: ['0.7.0'],
+      reason: '2,000 appends race a limit of 8 s'
+    }
+  },
   'test/pubsub/kept-outages.test.ts': {
     'flushes many topics in linear time after the broker has flapped': {
       releases: ['0.5.0'],
