@@ -36,7 +36,7 @@ async function startDeploy (t: Test) {
   const sockets: WebSocket[] = []
   const client = connect<any>(() => urls.pop() ?? newNode.url('/?a=1'), {
     WebSocket: class extends WebSocket {
-      constructor (url: string) {
+      constructor (url: string | URL) {
         super(url)
         sockets.push(this)
       }

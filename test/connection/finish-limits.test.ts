@@ -191,7 +191,7 @@ test('the close frame waits for a query that preceded the shutdown', async (t, c
 
 test('a task that asks behind the close frame does not cost the other messages', async (t) => {
   const route = await new Recorder().start(t, FINISH, {
-    handleIn ({ data }, _state, ws) { if (data === 'asks') ws.run(() => ws.ask({})) }
+    handleIn ({ data }, _state, ws) { if (data === 'asks') ws.run(() => ws.ask({} as never)) }
   })
   void route.drain()
   await route.untilCloseFrame()

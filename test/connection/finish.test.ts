@@ -75,7 +75,7 @@ void t.test('an info that stops the connection drops and counts what follows it'
 
 void t.test('counts a message whose ws.ask fails because it crossed the close', async (t) => {
   const route = await new Recorder().start(t, FINISH, {
-    async handleIn (_message, _state, ws) { await ws.ask({}) }
+    async handleIn (_message, _state, ws) { await ws.ask({} as never) }
   })
   const drained = route.drain()
   await route.untilCloseFrame()
