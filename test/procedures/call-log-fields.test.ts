@@ -34,16 +34,16 @@ const CASES: Record<string, [Handler, string]> = {
   ],
   'binds one in a child': [
     ({ log }) => log.child({ ref: 7 }).info('a'),
-    '"ref":7,"procedure":"save"'
+    '"procedure":"save","ref":7'
   ],
   'logs one in a child': [
     ({ log }) => log.child({ n: 1 }).info({ ref: 7 }, 'a'),
-    '"n":1,"procedure":"save","ref":7'
+    '"procedure":"save","n":1,"ref":7'
   ],
   'sets one as a binding': [({ log }) => {
     log.setBindings({ ref: 7 })
     log.info('a')
-  }, '"ref":7,"procedure":"save"'],
+  }, '"procedure":"save","ref":7'],
   'logs one after it has set the level': [({ log }) => {
     log.level = 'info'
     log.info({ ref: 7 }, 'a')
@@ -69,4 +69,22 @@ void t.test('the same holds for a custom level', async (t) => {
   const options = { customLevels: { audit: 35 } }
   const lines = await linesOf(t, ({ log }) => log.audit({ ref: 7 }, 'a'), options)
   t.strictSame(lines, ['{"level":35,"procedure":"save","ref":7,"msg":"a"}'])
+})
+
+void t.test('a formatter that nests the fields keeps the names of the call', async (t) => {
+  const formatters = { log: (data: object) => ({ data }) }
+  const lines = await linesOf(t, ({ log }) => log.info({ n: 1, ref: 7 }, 'a'), { formatters })
+  t.strictSame(lines, [
+    '{"level":30,"procedure":"save","ref":"r1","data":{"n":1,"ref":7},"msg":"a"}'
+  ])
+})
+
+void t.test("a reader gets the call's ref, although the logger has another", async (t) => {
+  const [line = ''] = await linesOf(t, ({ log }) => log.info('a'), { base: { ref: 'main' } })
+  t.equal(JSON.parse(line).ref, 'r1')
+})
+
+void t.test('a method that is called on a child writes the bindings of that child', async (t) => {
+  const lines = await linesOf(t, ({ log }) => log.info.call(log.child({ n: 1 }), 'a'))
+  t.strictSame(lines, ['{"level":30,"procedure":"save","ref":"r1","n":1,"msg":"a"}'])
 })
