@@ -35,6 +35,8 @@ for (const [cause, shutdownMessages, close] of CLOSES) {
     await until(() => logs.some(({ msg }) => msg === 'websocket closed'))
 
     t.strictSame(called, [])
-    t.equal(logs.find(({ msg }) => msg === 'websocket closed')?.['messagesUnhandled'], 2)
+    const entry = logs.find(({ msg }) => msg === 'websocket closed')
+    t.equal(entry?.['messagesUnhandled'], 2)
+    t.equal(await app.websock.ref(String(entry?.websocket)).replace(), false)
   })
 }

@@ -142,6 +142,20 @@ test('a callback that hangs is still blamed, and its backlog is counted', async 
   )
 })
 
+for (const [count, expected] of [[2, 'FST_WEBSOCK_CALLBACK_TIMEOUT'], [9, undefined]] as const) {
+  test(`the last of ${count} messages is blamed only without a backlog`, async (t, clock) => {
+    const route = await new Recorder().start(t, {}, {
+      guard () {},
+      handleIn: () => pause(count === 2 ? 3000 : 600)
+    })
+    await route.send(...'a'.repeat(count))
+    await route.sendClose()
+    await pass(clock, 5000)
+    await route.closingEntry()
+    t.strictSame(route.warnings.map(({ err }) => err?.code), [expected])
+  })
+}
+
 for (const [shutdownMessages, queued, expected] of [
   ['drop', ['a'], false], ['drop', [], true], ['finish', ['a'], true]
 ] as const) {

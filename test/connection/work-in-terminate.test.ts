@@ -20,7 +20,7 @@ for (const [name, call] of Object.entries(METHODS)) {
     await route.sendClose()
     await route.closingEntry()
     t.equal(route.warnings.length, 1)
-    t.match(route.warnings[0]?.msg, new RegExp(`ws.${name}.*in \`terminate\`.*setTimeout`))
+    t.match(route.warnings[0]?.msg, new RegExp(`ws.${name}.*\`terminate\`.*setTimeout`))
   })
 
   void t.test(`ws.${name} that merely races with a close logs nothing`, async (t) => {

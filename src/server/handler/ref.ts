@@ -84,8 +84,8 @@ export class Ref<in Info = unknown> {
    * are still handled, as after a disconnect, and its client receives 1008 `replaced`.
    *
    * @returns True once its `terminate` has run, even if that was long ago. False if that takes too
-   * long, if `app.close()` dropped its queued messages, or if its node is gone or runs a release
-   * without `replace`.
+   * long, if `app.close()` or an unfinished `init` dropped its queued messages, or if its node is
+   * gone or runs a release without `replace`.
    * @throws FST_WEBSOCK_INVALID_ADDRESS, as a rejection, in a callback of that same connection,
    * which would deadlock.
    */
