@@ -25,8 +25,8 @@ export function startCallDurations (
   function handleStart (message: unknown): void {
     const request = message as RequestStartMessage
     const { server, route, kind, procedureKind } = request
-    // The channels are shared by all apps of the process.
-    if (procedureKind === undefined || server.websock !== app.websock) return
+    // All apps of the process share the channels, and all contexts of one app its `initialConfig`.
+    if (procedureKind === undefined || server.initialConfig !== app.initialConfig) return
     const labelValues = { route, procedure: kind, procedure_kind: procedureKind }
     timers.set(request, histogram.startTimer(labelValues))
   }

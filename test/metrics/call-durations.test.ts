@@ -21,7 +21,11 @@ async function start (t: Teardown, options: object) {
   t.teardown(() => app.close())
   await app.register(websock)
   await app.register(websockMetrics, { registry, ...options })
-  await app.register(async (child) => { child.get('/ws', { websocketHandler: { procedures } }) })
+  await app.register(async (child) => {
+    // A context may have a decorator of its own, for example one that prefixes topics.
+    child.decorate('websock', Object.create(app.websock))
+    child.get('/ws', { websocketHandler: { procedures } })
+  })
   const { api } = await connect(app, '/ws', { timeoutMs: 60_000 }) as any
   const lines = async () => (await registry.metrics()).split('\n')
     .filter((line) => line.startsWith(NAME) && !line.includes('_sum'))

@@ -7,7 +7,7 @@ import t from 'tap'
 import { WebSocketServer } from 'ws'
 import websock, { type WebsockOptions } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
-import { connect } from '../helpers/client.ts'
+import { connect, refused } from '../helpers/client.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
 
@@ -129,6 +129,17 @@ void t.test('the server is restored when its last app has closed', async (t) => 
     for (const app of order === 'oldest first' ? apps : apps.reverse()) await app.close()
     t.strictSame(patchesOf(host.server), before, order)
   }
+})
+
+void t.test("an upgrade that is forwarded to a closed app's own server gets 503", async (t) => {
+  const app = Fastify()
+  await addGreeter(app, 'closed', {})
+  await app.listen({ port: 0, host: '127.0.0.1' })
+  // Fastify's second server for `localhost` does the same.
+  const { server } = await Host.start(t)
+  server.on('upgrade', (...args) => app.server.emit('upgrade', ...args))
+  await app.close()
+  t.equal((await refused(urlOf(server))).status, 503)
 })
 
 void t.test("another library's later wrapper of `emit` stays, and keeps working", async (t) => {

@@ -2,7 +2,7 @@ import { restartable } from '@fastify/restartable'
 import t from 'tap'
 import { PollingWebSocket } from '../../src/client/polling/index.ts'
 import websock from '../../src/index.ts'
-import { until } from '../helpers/until.ts'
+import { gate, until } from '../helpers/until.ts'
 
 void t.test('a restart closes polling connections with 1012, and restores `emit`', async (t) => {
   let version = 0
@@ -32,4 +32,36 @@ void t.test('a restart closes polling connections with 1012, and restores `emit`
     t.strictSame(events, expected)
   }
   t.equal(Object.hasOwn(app.server, 'emit'), false)
+})
+
+void t.test('a connection that opens during a failing restart keeps working', async (t) => {
+  const failing = gate()
+  let isStarting = false
+  let version = 0
+  const app = await restartable(async (createApp, options) => {
+    const app = createApp(options)
+    await app.register(websock, { longPolling: true })
+    app.get('/', { websocketHandler: { handleIn: (message, _state, ws) => ws.push(message) } })
+    if (++version === 2) {
+      app.addHook('onReady', async () => {
+        isStarting = true
+        await failing.opened
+        throw new Error('no database')
+      })
+    }
+    return app
+  })
+  t.teardown(() => app.close())
+  const address = await app.listen({ port: 0, host: '127.0.0.1' })
+  const restarted = app.restart()
+  await until(() => isStarting)
+  const received: unknown[] = []
+  const socket = new PollingWebSocket(address.replace('http', 'ws'))
+  socket.onmessage = ({ data }) => { received.push(data) }
+  await new Promise((resolve) => { socket.onopen = resolve })
+  failing.open()
+  await t.rejects(restarted, /no database/)
+  socket.send('hello')
+  await until(() => received.length > 0)
+  t.strictSame(received, ['hello'])
 })
