@@ -130,3 +130,27 @@ void t.test('warns about a constant in the `output` or `message` of a procedure'
   await (await connectPeer()).enter('watch', 1)
   t.strictSame(warningsOf(logs), ['read output/event', 'watch message/event'])
 })
+
+void t.test('does not warn about a value that serializes to its constant', async (t) => {
+  const at = '2030-01-01T00:00:00.000Z'
+  const send = Type.Object({ version: Type.Literal(1), at: Type.Literal(at) })
+  const { received, logs } = await sendAll(t, send, [{ version: 1n, at: new Date(at) }])
+  t.strictSame(received, [{ version: 1, at }])
+  t.strictSame(logs, [])
+})
+
+void t.test('does not call a getter to look for a constant below it', async (t) => {
+  const countReads = async (data: object): Promise<number> => {
+    let reads = 0
+    const message = {
+      get data () {
+        reads++
+        return { event: 'unlock', door: 1 }
+      }
+    }
+    await sendAll(t, Type.Object({ data }), [message])
+    return reads
+  }
+  const Open = Type.Object({ event: Type.String(), door: Type.Integer() })
+  t.equal(await countReads(Unlock), await countReads(Open))
+})

@@ -31,6 +31,7 @@ export function watchConstants (
       const given = read(message, path)
       // An app may leave a constant to the serializer.
       if (given === value || given === undefined || given === null) continue
+      if (maySerializeAs(given, value)) continue
       constants = []
       if (wasWritten(json, path, value)) onOverwrite(`/${path.join('/')}`, value)
       break
@@ -50,14 +51,25 @@ function findConstants (located: Located, path: readonly string[]): Constant[] {
   })
 }
 
-/** Returns undefined below an object with `toJSON`, whose fields the serializer does not see. */
+/**
+ * Returns undefined below an object with `toJSON`, whose fields the serializer does not see, and
+ * below a getter, which may build another object in each call.
+ */
 function read (message: unknown, path: readonly string[]): unknown {
   let value = message
+  let remaining = path.length
   for (const key of path) {
     if (typeof value !== 'object' || value === null || 'toJSON' in value) return undefined
-    value = (value as Readonly<Record<string, unknown>>)[key]
+    value = --remaining === 0
+      ? (value as Readonly<Record<string, unknown>>)[key]
+      : Object.getOwnPropertyDescriptor(value, key)?.value
   }
   return value
+}
+
+/** It does not call `toJSON`, which is the app's code. */
+function maySerializeAs (given: unknown, constant: Literal): boolean {
+  return typeof given === 'bigint' ? Number(given) === constant : 'toJSON' in Object(given)
 }
 
 /** The serializer of another compiler may write the value as it is, or not write JSON at all. */
