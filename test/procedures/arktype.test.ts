@@ -76,3 +76,23 @@ for (const [style, each] of Object.entries(STANDARD_COMPILERS)) {
     t.equal((await outcomeOf(api.read({ json: '{' }))).statusCode, 500)
   })
 }
+
+void t.test('searches the first 20 results, and then every hundredth', async (t) => {
+  let count = 0
+  const me = procedure.query({ output: User, handler: () => ++count > 20 ? row : { name: 'ann' } })
+  const { api, logs } = await serve(t, compiler, { me })
+  await Promise.all(Array.from({ length: 20 }, () => api.me()))
+  for (let call = 21; call < 100; call++) await api.me()
+  t.strictSame(logs, [])
+  await api.me()
+  t.strictSame(warningsOf(logs), ['me output/passwordHash'])
+})
+
+void t.test('does not warn about the instance of a class that a union allows', async (t) => {
+  class Money { amount = 1 }
+  const output = type.instanceOf(Money).or({ error: 'string' })
+  const read = procedure.query({ output, handler: () => new Money() })
+  const { api, logs } = await serve(t, compiler, { read })
+  t.strictSame(await api.read(), { amount: 1 })
+  t.strictSame(logs.filter(({ msg }) => msg.includes('ArkType')), [])
+})

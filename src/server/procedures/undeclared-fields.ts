@@ -1,4 +1,4 @@
-import { toJson } from '../foreign-value.ts'
+import { isPlainObject, toJson } from '../foreign-value.ts'
 import { getOrAdd } from '../maps.ts'
 import type { MessageCompilers } from '../messages/compilers.ts'
 import { isObject } from '../messages/subschemas.ts'
@@ -19,14 +19,20 @@ interface StandardSchema {
 interface Children {
   readonly named: ReadonlyMap<string, readonly Outline[]>
   readonly others: readonly Outline[]
+  /** True if a member has no JSON Schema, as is the case for a class. */
+  readonly hasOpaqueMember: boolean
 }
+
+/** A search costs about as much as the rest of a call, so only some values are searched. */
+const SEARCHED_FIRST = 20
+const SEARCH_INTERVAL = 100
 
 /** By default, ArkType keeps the fields that a schema does not declare. */
 export function isArkType (schema: StandardSchema): boolean {
   return schema['~standard']?.vendor === 'arktype'
 }
 
-/** Builds the function that compares a value with the JSON Schema that a schema exports. */
+/** Builds the function that compares a sample of values with a schema's exported JSON Schema. */
 export function buildFindUndeclared (
   schema: StandardSchema, compilers: MessageCompilers
 ): FindUndeclared {
@@ -40,7 +46,10 @@ export function buildFindUndeclared (
   const childrenOf = (outline: Outline): Children =>
     getOrAdd(cache, outline.schema, () => readChildren(outline))
 
+  let count = 0
   return (parsed) => {
+    count++
+    if (count > SEARCHED_FIRST && count % SEARCH_INTERVAL !== 0) return undefined
     // A recursive schema accepts a value with a cycle.
     const seen = new Set<object>()
     const search = (value: unknown, outlines: readonly Outline[]): string | undefined => {
@@ -49,6 +58,8 @@ export function buildFindUndeclared (
       const json = toJson(value)
       if (!isContainer(json) || ArrayBuffer.isView(json)) return undefined
       const all = outlines.map(childrenOf)
+      const isInstance = !isPlainObject(value) && !Array.isArray(value)
+      if (isInstance && all.some(({ hasOpaqueMember }) => hasOpaqueMember)) return undefined
       const namesFields = !Array.isArray(json) && all.some(({ named }) => named.size > 0)
       for (const [key, child] of Object.entries(json)) {
         const declared = all.flatMap(({ named, others }) => named.get(key) ?? others)
@@ -85,7 +96,8 @@ function readChildren (root: Outline): Children {
     others.push(...outline.others())
     for (const variant of outline.variants()) found.set(variant.schema, variant)
   }
-  return { named, others }
+  const hasOpaqueMember = [...found.values()].some(({ schema }) => Object.keys(schema).length === 0)
+  return { named, others, hasOpaqueMember }
 }
 
 function isContainer (value: unknown): value is object {
