@@ -2,6 +2,7 @@ import { serializerCompiler } from 'fastify-type-provider-zod'
 import t from 'tap'
 import * as v from 'valibot'
 import { z } from 'zod'
+import * as mini from 'zod/mini'
 import { MemoryNetwork } from '../../src/engines/memory-engine.ts'
 import { typed } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'
@@ -26,6 +27,13 @@ const ASYNC_ZOD: Record<string, object> = {
   'two refinements': z.object({ name: z.string().refine(reject).refine(reject) }),
   'a superRefine': z.object({ name: z.string() }).superRefine(async () => { await reject() }),
   'a transform': z.object({ name: z.string().transform(reject) }),
+  'a transform of zod/mini': mini.object({ name: mini.transform(async () => await reject()) }),
+  'a getter': z.object({ get name () { return z.string().refine(reject) } }),
+  'a pipe': z.object({ name: z.string().transform(reject).pipe(z.string()).refine(() => true) }),
+  'a codec': z.object({
+    name: z.codec(z.string(), z.string(), { decode: reject, encode: String }).refine(() => true)
+  }),
+  'a union': z.object({ name: z.union([z.string().refine(reject), z.string()]) }),
   'z.custom inside z.lazy': z.object({ name: z.lazy(() => z.custom(reject)) })
 }
 
@@ -143,6 +151,21 @@ void t.test('a transform that throws fails a serializer that drops a promise', a
   t.match(server.logs, [{ err: { message: /in JSON at position/ } }])
 })
 
+void t.test('a serializer that handles the promise decides what is sent', async (t) => {
+  const send = z.string().transform((text) => JSON.parse(text))
+  const server = await start(t, careless, {
+    schema: { websocket: { send } },
+    serializerCompiler: () => (data: unknown) => {
+      const result = send['~standard'].validate(data)
+      if (!(result instanceof Promise)) return JSON.stringify(result)
+      result.catch(() => {})
+      return '"fallback"'
+    },
+    websocketHandler: { init: (_args: unknown, ws: any) => ws.push('{') }
+  } as UntypedRoute)
+  t.equal(await (await connect(t, server.url('/'))).nextJson(), 'fallback')
+})
+
 void t.test('leaves the schema usable for async parsing elsewhere', async (t) => {
   const server = await startReceiving(t, COMPILERS.zod, Rejecting)
   await (await connect(t, server.url('/'))).ask({ name: 'ann' })
@@ -177,4 +200,77 @@ void t.test('validates with a schema whose definition is frozen', async (t) => {
   Object.freeze(receive.def)
   const client = await connect(t, (await startReceiving(t, COMPILERS.zod, receive)).url('/'))
   t.strictSame([await client.ask('1'), await client.ask('2')], ['accepted', 'rejected'])
+})
+
+void t.test('validates with a schema that is frozen', async (t) => {
+  const receive = z.object({ name: z.string() })
+  receive.safeParse({})
+  Object.freeze(receive._zod)
+  Object.freeze(receive)
+  const client = await connect(t, (await startReceiving(t, COMPILERS.zod, receive)).url('/'))
+  t.strictSame([await client.ask({ name: 'a' }), await client.ask({})], ['accepted', 'rejected'])
+})
+
+void t.test('does not read a `z.lazy` or a getter before a message needs it', async (t) => {
+  const read: string[] = []
+  const note = (name: string): z.ZodType => {
+    read.push(name)
+    return z.string()
+  }
+  const receive = z.object({
+    moves: z.array(z.lazy(() => note('lazy'))),
+    users: z.array(z.object({ get name () { return note('getter') } }))
+  })
+  const client = await connect(t, (await startReceiving(t, COMPILERS.zod, receive)).url('/'))
+  t.equal(await client.ask({ moves: [], users: [] }), 'accepted')
+  t.strictSame(read, [])
+  t.equal(await client.ask({ moves: ['e4'], users: [{ name: 'ann' }] }), 'accepted')
+  t.strictSame(new Set(read), new Set(['lazy', 'getter']))
+})
+
+const isFree = async (name: string): Promise<boolean> => name !== 'bob' || await reject()
+const ZodName = z.string().refine(isFree)
+const ValibotName = v.pipeAsync(v.string(), v.checkAsync(isFree))
+const Throwing = z.string().transform((name) => {
+  if (name === 'bob') throw new Error('no database')
+  return name
+})
+
+/** A schema, and how a compiler starts to parse with it. */
+const DEFERRED: Record<string, [object, (data: unknown) => unknown]> = {
+  'parseAsync of zod': [ZodName, (data) => ZodName.parseAsync(data)],
+  'validate of zod': [ZodName, (data) => ZodName['~standard'].validate(data)],
+  'a transform that throws': [Throwing, (data) => Throwing['~standard'].validate(data)],
+  'parseAsync of valibot': [ValibotName, (data) => v.parseAsync(ValibotName, data)]
+}
+
+async function awaitParsed ({ parsed }: any, _state: unknown, ws: any): Promise<void> {
+  ws.send(await Promise.resolve(parsed).then(() => 'resolved', ({ message }) => message))
+}
+
+for (const [name, [receive, parse]] of Object.entries(DEFERRED)) {
+  void t.test(`a handler can await the parse that its compiler starts: ${name}`, async (t) => {
+    // At startup, a compiler is also tried with JSON Schema.
+    const compiler: Compiler = ({ schema }) => (data) =>
+      schema === receive && { value: { parsed: parse(data) } }
+    const server = await start(t, compiler, {
+      schema: { websocket: { receive } },
+      websocketHandler: { handleIn: awaitParsed }
+    })
+    const client = await connect(t, server.url('/'))
+    t.equal(await client.ask('"ann"'), 'resolved')
+    t.equal(await client.ask('"bob"'), 'no database')
+  })
+}
+
+void t.test('a transform can start an async parse with a part of `send`', async (t) => {
+  const User = z.codec(z.string(), z.boolean(), { decode: isFree, encode: String })
+  const receive = z.string().transform((name) => ({ parsed: User.parseAsync(name) }))
+  const server = await start(t, COMPILERS.zod, {
+    schema: { websocket: { receive, send: z.union([z.string(), User]) } },
+    websocketHandler: { handleIn: awaitParsed }
+  })
+  const client = await connect(t, server.url('/'))
+  t.equal(await client.ask('"ann"'), '"resolved"')
+  t.equal(await client.ask('"bob"'), '"no database"')
 })

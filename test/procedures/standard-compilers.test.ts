@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { turns } from '../helpers/until.ts'
 import { outcomeOf, serve, type Compiler } from './libraries.ts'
 import { procedure } from './server.ts'
-import { STANDARD_COMPILERS } from './standard-compilers.ts'
+import { STANDARD_COMPILERS, toResult } from './standard-compilers.ts'
 
 // tap fails a file that leaves a rejection unhandled, so every test here checks that too.
 
@@ -76,4 +76,22 @@ void t.test('an async compiler still decides what a throwing transform means', a
   const read = procedure.query({ input: THROWING.zod, handler: echo })
   const { api } = await serve(t, compiler, { read })
   t.equal((await outcomeOf(api.read({ json: '{' }))).statusCode, 400)
+})
+
+void t.test('an async compiler still decides what a rejection of valibot means', async (t) => {
+  const compiler: Compiler = ({ schema }) => (data) =>
+    schema['~standard'].validate(data).catch((error: unknown) => ({ error }))
+  const input = v.pipeAsync(v.string(), v.checkAsync(() => Promise.reject(new Error('no user'))))
+  const { api } = await serve(t, compiler, { read: procedure.query({ input, handler: echo }) })
+  t.match(await outcomeOf(api.read('bob')), { statusCode: 400, message: /no user/ })
+})
+
+void t.test('a compiler may reject a value for which zod returns a promise', async (t) => {
+  const compiler: Compiler = ({ schema }) => (data) => {
+    const result = schema['~standard'].validate(data)
+    return result instanceof Promise ? { error: new Error('malformed') } : toResult(result)
+  }
+  const read = procedure.query({ input: THROWING.zod, handler: echo })
+  const { api } = await serve(t, compiler, { read })
+  t.match(await outcomeOf(api.read({ json: '{' })), { statusCode: 400, message: /malformed/ })
 })

@@ -1,6 +1,6 @@
 import type { Compiler } from './libraries.ts'
 
-function toResult ({ issues, value }: any): object {
+export function toResult ({ issues, value }: any): object {
   if (issues === undefined) return { value }
   return { error: issues.map(({ message }: any) => ({ message })) }
 }

@@ -1,5 +1,6 @@
 import { isAsyncFunction } from 'node:util/types'
 import type { MessageCompilers, ValidateFunction } from './compilers.ts'
+import { guardSecondParse } from './second-parse.ts'
 import { isZodSchema, type ZodSchema } from './zod.ts'
 
 type Run = ZodSchema['_zod']['run']
@@ -16,7 +17,8 @@ export function withDeclaredSchema (
 ): MessageCompilers {
   if (copy === declared || !isZodSchema(declared) || !isZodSchema(copy)) return compilers
   const validator = (): ValidateFunction => {
-    const validate = compilers.validator(declared, declared)
+    const validate: ValidateFunction =
+      guardSecondParse(() => compilers.validator(declared, declared), declared, true)
     // An async validator may parse after its call has returned.
     if (isAsyncFunction(validate)) return compilers.validator(copy, copy)
     return Object.defineProperties(redirect(validate, declared, copy), {

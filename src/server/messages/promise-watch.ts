@@ -1,18 +1,26 @@
-import { isAsyncFunction } from 'node:util/types'
 import { ignoreRejection } from '../foreign-value.ts'
 import { isAsyncValibot } from './async-check.ts'
-import { findCallbacks, type Callback, type CallbackSlot } from './zod-callbacks.ts'
-import { isZodSchema } from './zod.ts'
+import { visitWhenParsed } from './zod-visit.ts'
+import { checksOf, isZodSchema, type ZodSchema } from './zod.ts'
 
 /*
  * Only a call shows whether a refinement or a transform returns a promise, and a synchronous parse
- * then abandons it. A route's compilers run the declared schema and not a copy, so its callbacks
- * are wrapped in place. Elsewhere, as in an HTTP route, a wrapper returns what its callback does.
+ * then abandons it. A route's compilers run the declared schema and not a copy, so the functions
+ * that may return such a promise are wrapped in place. An async parse gets the promise as it is,
+ * because the app may await it.
  *
  * The wrappers stay, because restoring them would cost 150 ns per callback and message.
  */
 
-const wrappers = new WeakSet<Callback>()
+/** A callback, or a function of the library whose second parameter is the context of the parse. */
+type Step = (value: unknown, context?: { readonly async?: boolean }) => unknown
+
+/** The checks of zod that return the promise of a callback. */
+const CALLING_CHECKS = new Set<unknown>(['custom', 'property', 'properties'])
+
+// Schemas share their parts.
+const wrappers = new WeakSet<Step>()
+const visited = new WeakSet<ZodSchema>()
 
 /** Set while a watched function runs. */
 let onCurrentPromise: (() => void) | undefined
@@ -21,23 +29,24 @@ let onCurrentPromise: (() => void) | undefined
  * Wraps the validator or the serializer of a schema that must be synchronous. If a callback of zod
  * or valibot returns a promise all the same, it calls `onPromise`, and the rejection cannot end the
  * process. The result remains that of `apply`.
- *
- * It reads the schema at the first message, because a `z.lazy` may depend on what the app loads as
- * it starts.
  */
 export function watchForPromises<T> (
   apply: (message: unknown) => T, schema: object, onPromise: () => void
 ): (message: unknown) => T {
-  if (!isZodSchema(schema) && !isAsyncValibot(schema)) return apply
+  if (isZodSchema(schema)) visitWhenParsed(schema, wrapZodSteps, visited)
+  else if (isAsyncValibot(schema)) wrapInPlace(schema, '~run')
+  else return apply
 
-  let isWrapped = false
+  let isAsync = false
+  const handlePromise = (): void => {
+    // Not earlier, because it would slow down the unions of a synchronous schema.
+    if (!isAsync && isZodSchema(schema)) visitWhenParsed(schema, wrapUnionMembers, new WeakSet())
+    isAsync = true
+    onPromise()
+  }
   return (message) => {
-    if (!isWrapped) {
-      isWrapped = true
-      wrapCallbacks(schema)
-    }
     const outer = onCurrentPromise
-    onCurrentPromise = onPromise
+    onCurrentPromise = handlePromise
     try {
       return apply(message)
     } finally {
@@ -46,32 +55,45 @@ export function watchForPromises<T> (
   }
 }
 
-function wrapCallbacks (schema: object): void {
-  const slots: CallbackSlot[] = isAsyncValibot(schema)
-    ? [{ holder: schema, key: '~run', callback: schema['~run'] }]
-    : findCallbacks(schema)
-  for (const { holder, key, callback } of slots) {
-    // Schemas share their parts.
-    if (wrappers.has(callback)) continue
-    const wrapper = wrap(callback)
-    wrappers.add(wrapper)
-    // Unlike an assignment, this does not throw if the app has frozen its schema.
-    Reflect.set(holder, key, wrapper)
+function wrapZodSteps ({ _zod: internals }: ZodSchema): void {
+  const { def } = internals
+  for (const { _zod: check } of checksOf(def)) {
+    if (CALLING_CHECKS.has(check.def.check)) wrapInPlace(check, 'check')
+  }
+  if (def.type === 'custom') wrapInPlace(internals, 'check')
+  if (def.transform !== undefined) {
+    wrapInPlace(def, 'transform')
+    // These derive a promise from that of the transform, and know whether the parse is async.
+    wrapInPlace(internals, 'parse')
+    if (checksOf(def).length === 0) wrapInPlace(internals, 'run')
   }
 }
 
-function wrap (callback: Callback): Callback {
-  function watched (this: unknown, ...args: never[]): unknown {
-    const result = callback.apply(this, args)
-    if (!(result instanceof Promise) || onCurrentPromise === undefined) return result
+/** Even in an async parse, a union abandons the promise of a member if a later one matches. */
+function wrapUnionMembers ({ _zod: { def } }: ZodSchema): void {
+  if (def.type !== 'union') return
+  for (const member of def.options as ZodSchema[]) wrapInPlace(member._zod, 'run')
+}
+
+function wrapInPlace (holder: object, key: string): void {
+  const step = Reflect.get(holder, key) as Step | undefined
+  if (typeof step !== 'function' || wrappers.has(step)) return
+  const wrapper = wrap(step)
+  wrappers.add(wrapper)
+  // Unlike an assignment, this does not throw if the app has frozen its schema.
+  Reflect.set(holder, key, wrapper)
+}
+
+function wrap (step: Step): Step {
+  function watched (this: unknown, ...args: Parameters<Step>): unknown {
+    const result = step.apply(this, args)
+    if (!(result instanceof Promise)) return result
     ignoreRejection(result)
-    onCurrentPromise()
-    // The library would derive further promises from it, and abandon them too.
-    return new Promise(() => {})
+    onCurrentPromise?.()
+    // Nobody can await a synchronous parse, and zod would abandon the promises that it derives.
+    return args[1]?.async === false ? new Promise(() => {}) : result
   }
-  // Both zod and this folder ask whether a callback is declared `async`.
-  if (!isAsyncFunction(callback)) return watched
-  return async function (this: unknown, ...args) {
-    return await watched.apply(this, args)
-  }
+  // zod reads properties of its own functions, and the prototype shows an `async` callback.
+  Object.setPrototypeOf(watched, Object.getPrototypeOf(step) as object)
+  return Object.assign(watched, step)
 }

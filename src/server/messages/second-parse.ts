@@ -1,79 +1,139 @@
+import { isAsyncFunction } from 'node:util/types'
 import { ignoreRejection, isThenable } from '../foreign-value.ts'
+import type { ValidateFunction } from './compilers.ts'
 import { isZodSchema, type ZodSchema } from './zod.ts'
 
 type Run = ZodSchema['_zod']['run']
+type Apply<T> = (value: unknown) => T
 
 /*
  * If a parse throws or returns a promise, zod's `~standard.validate` parses a second time,
- * asynchronously, and returns a promise. A synchronous validator takes that promise for success and
- * drops it, so its rejection would end the process.
+ * asynchronously, and returns a promise. A synchronous validator may take that promise for success
+ * and drop it, so its rejection would end the process.
+ *
+ * So `validate` is wrapped in place. A compiler that does not call it parses as it always does.
  */
 
-/** What has happened during one call of a validator. */
-interface Attempt {
-  /** What the async parse has thrown before it could return a promise. */
-  thrown?: { readonly error: unknown }
-  /** True if the validator has returned a promise that its caller awaits. */
-  isAwaited: boolean
+interface Standard { readonly validate: (...args: unknown[]) => unknown }
+
+/** What the wrapper of one schema's `validate` shares with the validators of that schema. */
+interface Watch {
+  isActive: boolean
+  thrown: Thrown | undefined
 }
 
+/** What the async parse has thrown before it could return a promise. */
+interface Thrown {
+  readonly error: unknown
+  /** True if the compiler's function has called `then` or `catch` on the rejected promise. */
+  hasListener: boolean
+}
+
+const watches = new WeakMap<ZodSchema, Watch>()
+
 /**
- * Wraps the validator or the serializer of a zod schema, and returns that of another as it is.
- * Unless its result is awaited, the wrapper throws what the second parse has thrown, and that parse
- * never rejects.
+ * Compiles the validator or the serializer of a schema. With zod, the promise of a second parse
+ * cannot end the process, and what that parse has thrown is thrown if the result ignores it.
  *
  * @param mayAwait True if the caller awaits a promise that the validator returns.
  */
 export function guardSecondParse<T> (
-  validate: (value: unknown) => T, schema: object, mayAwait: boolean
-): (value: unknown) => T {
-  if (!isZodSchema(schema)) return validate
-  const internals: { run: Run } = schema._zod
-  return (value) => {
-    const attempt: Attempt = { isAwaited: false }
-    let own = internals.run
-    const guarded: Run = (payload, context: { readonly async?: boolean } | undefined) => {
-      // Only the outermost parse is guarded, also if the schema is recursive.
-      internals.run = own
-      try {
-        if (context?.async !== true) return own(payload, context as object)
-        return parseAsync(() => own(payload, context), attempt) as never
-      } finally {
-        // zod may replace the function during its first call, for example with a compiled one.
-        own = internals.run
-        internals.run = guarded
-      }
-    }
+  compile: () => Apply<T>, schema: object, mayAwait: boolean
+): Apply<T> {
+  // Before compiling, because a compiler may keep the function.
+  const watch = isZodSchema(schema) ? watchValidate(schema) : undefined
+  const apply = compile()
+  // An async validator awaits the promise itself.
+  if (watch === undefined || isAsyncFunction(apply)) return apply
 
-    let result: T
-    internals.run = guarded
+  const guarded: Apply<T> = (value) => {
+    // A callback may validate with the same schema, for example through `createCaller`.
+    const { isActive, thrown } = watch
+    start(watch)
     try {
-      result = validate(value)
+      const result = apply(value)
+      if (watch.thrown === undefined) return result
+      if (isThenable(result)) {
+        if (mayAwait) return result
+        ignoreRejection(result)
+      } else if (watch.thrown.hasListener || isDeliberate(result, value)) {
+        return result
+      }
+      throw watch.thrown.error
     } catch (error) {
-      // A validator that rejects the promise would hide why there is one.
-      throw attempt.thrown?.error ?? error
+      // A validator that throws for the promise would hide why there is one.
+      throw watch.thrown?.error ?? error
     } finally {
-      internals.run = own
+      watch.isActive = isActive
+      watch.thrown = thrown
     }
-    attempt.isAwaited = mayAwait && isThenable(result)
-    if (attempt.thrown === undefined || attempt.isAwaited) return result
-    if (isThenable(result)) ignoreRejection(result)
-    throw attempt.thrown.error
+  }
+  return Object.defineProperties(guarded, {
+    $async: { value: (apply as ValidateFunction).$async },
+    errors: { get: () => (apply as ValidateFunction).errors }
+  })
+}
+
+function start (watch: Watch): void {
+  watch.isActive = true
+  watch.thrown = undefined
+}
+
+/** True if a validator has rejected the value, or returns a new one, which may hold the promise. */
+function isDeliberate (result: unknown, given: unknown): boolean {
+  const { error, value = given } = Object(result) as { error?: unknown, value?: unknown }
+  return result === false || (error !== undefined && error !== null) || value !== given
+}
+
+/** Returns undefined for a frozen schema. */
+function watchValidate (schema: ZodSchema): Watch | undefined {
+  if (watches.has(schema) || !Object.isExtensible(schema)) return watches.get(schema)
+  const standard = Reflect.get(schema, '~standard') as Standard
+  const { validate } = standard
+  const watch: Watch = { isActive: false, thrown: undefined }
+  watches.set(schema, watch)
+  Reflect.set(standard, 'validate', (...args: unknown[]) => {
+    if (!watch.isActive) return validate.apply(standard, args)
+    const result = whileWatched(schema, watch, () => validate.apply(standard, args))
+    if (!(result instanceof Promise)) return result
+    ignoreRejection(result)
+    if (watch.thrown !== undefined) noteListener(result, watch.thrown)
+    return result
+  })
+  return watch
+}
+
+function noteListener (promise: Promise<unknown>, thrown: Thrown): void {
+  const then = promise.then.bind(promise)
+  promise.then = (onFulfilled, onRejected) => {
+    thrown.hasListener = true
+    return then(onFulfilled, onRejected)
   }
 }
 
-/** Returns the outcome of a parse. If that fails and nobody awaits it, it stays pending. */
-function parseAsync (parse: () => unknown, attempt: Attempt): unknown {
-  let outcome: unknown
-  try {
-    outcome = parse()
-  } catch (error) {
-    attempt.thrown = { error }
-    outcome = Promise.reject(error)
+/** Notes what the async parse throws during a call, which zod would turn into a rejection. */
+function whileWatched ({ _zod: internals }: ZodSchema, watch: Watch, call: () => unknown): unknown {
+  let own = internals.run
+  const watched: Run = (payload, context: { readonly async?: boolean } | undefined) => {
+    // Only the outermost parse is watched, also if the schema is recursive.
+    Reflect.set(internals, 'run', own)
+    watch.isActive = false
+    try {
+      return own(payload, context as object)
+    } catch (error) {
+      if (context?.async === true) watch.thrown = { error, hasListener: false }
+      throw error
+    } finally {
+      // The function may be replaced during its first call, for example with a compiled one.
+      own = internals.run
+      watch.isActive = true
+      Reflect.set(internals, 'run', watched)
+    }
   }
-  if (!(outcome instanceof Promise)) return outcome
-  return outcome.catch((error: unknown) => {
-    if (attempt.isAwaited) throw error
-    return new Promise(() => {})
-  })
+  Reflect.set(internals, 'run', watched)
+  try {
+    return call()
+  } finally {
+    Reflect.set(internals, 'run', own)
+  }
 }

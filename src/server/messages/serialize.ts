@@ -18,7 +18,7 @@ export function buildSerialize (schema: object, compilers: MessageCompilers): Se
   return compileDispatching<Serialize>(schema, compilers, {
     purpose: 'serialize',
     compile (part, source) {
-      const serialize = guardSecondParse(compilers.serializer(part, schema), schema, false)
+      const serialize = guardSecondParse(() => compilers.serializer(part, schema), schema, false)
       // The serializers of zod and similar libraries validate the message themselves.
       const checkSendable = compilers.isJsonSchema(part)
         ? buildCheckSendable(source, compilers.observe)

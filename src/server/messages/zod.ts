@@ -1,4 +1,3 @@
-import { isAsyncFunction } from 'node:util/types'
 import { ignoreRejection, isThenable } from '../foreign-value.ts'
 import { getOrAdd } from '../maps.ts'
 
@@ -42,8 +41,6 @@ type Copies = Map<ZodSchema, ZodSchema>
 
 // A `z.lazy` may create a new schema at each level, so a search cannot rely on finding a cycle.
 const MAX_SEARCHED_SCHEMAS = 10_000
-// zod recurses through every level that a search has created, and would overflow the stack.
-const MAX_SEARCHED_DEPTH = 100
 
 export function isZodSchema (value: unknown): value is ZodSchema {
   return (value as Partial<ZodSchema> | null | undefined)?._zod?.run !== undefined
@@ -61,15 +58,24 @@ export function hasZodTransform (schema: unknown): boolean {
 
 /** True if the definition of a zod schema, or of one inside it, satisfies the predicate. */
 export function contains (root: unknown, predicate: (def: ZodDefinition) => boolean): boolean {
-  const depths = new Map(isZodSchema(root) ? [[root, 0]] : [])
-  for (const [{ _zod: { def, innerType } }, depth] of depths) {
-    if (predicate(def)) return true
-    if (depths.size > MAX_SEARCHED_SCHEMAS || depth > MAX_SEARCHED_DEPTH) break
-    const fields = keysOf(def).map((key) => def[key])
-    const children = [innerType, ...fields, ...Object.values(def.shape ?? {})].flat()
-    for (const child of children.filter(isZodSchema)) getOrAdd(depths, child, () => depth + 1)
+  const schemas = new Set([root].filter(isZodSchema))
+  for (const schema of schemas) {
+    if (predicate(schema._zod.def)) return true
+    if (schemas.size > MAX_SEARCHED_SCHEMAS) break
+    for (const child of childrenOf(schema)) schemas.add(child)
   }
   return false
+}
+
+/** The schemas directly inside a schema. It resolves a `z.lazy` and the getters of fields. */
+export function childrenOf ({ _zod: { def, innerType } }: ZodSchema): ZodSchema[] {
+  const fields = keysOf(def).map((key) => def[key])
+  return [innerType, ...fields, ...Object.values(def.shape ?? {})].flat().filter(isZodSchema)
+}
+
+/** True for an `async` callback, also after `promise-watch.ts` has wrapped it. */
+export function isDeclaredAsync (callback: unknown): boolean {
+  return Object.prototype.toString.call(callback) === '[object AsyncFunction]'
 }
 
 /**
@@ -122,7 +128,7 @@ export function withRun (schema: ZodSchema, run: ZodSchema['_zod']['run']): ZodS
  * value does not match, or if the schema is asynchronous. It throws what a transform throws.
  */
 export function buildZodTrial (schema: object): (value: unknown) => { value: unknown } | undefined {
-  if (contains(schema, (def) => isAsyncFunction(def.transform))) return () => undefined
+  if (contains(schema, (def) => isDeclaredAsync(def.transform))) return () => undefined
   return (value) => {
     // Without `async`, zod abandons the promise of a transform, whose rejection ends the process.
     const result = (schema as ZodSchema)._zod.run({ value, issues: [] }, { async: true })
