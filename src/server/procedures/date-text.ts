@@ -17,6 +17,7 @@ const MONTH_NAME = new RegExp(`\\b(?:${MONTHS.join('|')})`, 'i')
 const TIME_WITH_OFFSET = /\d\d?:\d\d(?::\d\d(?:\.\d+)?)?\s*(?:[ap]m\s*)?[+-]\d[\d:]*/i
 /** The names of RFC 2822 §4.3. */
 const NAME = /(?<![a-z])(?:z|utc?|gmt|[ecmp][sd]t)(?![a-z])/i
+const EVERY_NAME = new RegExp(NAME, 'gi')
 /** A name with an optional offset. */
 const ZONE_NAME = new RegExp(String.raw`${NAME.source}(?:\s*[+-]\d[\d:]*)?`, 'i')
 const TIME = /\d\d?:\d\d(?::\d\d(?:\.\d+)?)?/
@@ -44,7 +45,7 @@ function withoutNameAfterOffset (text: string): string {
   const offset = LATER_OFFSET.exec(text)
   if (offset === null) return text
   const end = offset.index + offset[0].length
-  return text.slice(0, end) + text.slice(end).replace(NAME, ' ')
+  return text.slice(0, end) + text.slice(end).replace(EVERY_NAME, ' ')
 }
 
 /** Returns undefined if the string is ambiguous. */
