@@ -154,3 +154,11 @@ void t.test('does not call a getter to look for a constant below it', async (t) 
   const Open = Type.Object({ event: Type.String(), door: Type.Integer() })
   t.equal(await countReads(Unlock), await countReads(Open))
 })
+
+void t.test('still watches the other constants if one is not written', async (t) => {
+  const send = Type.Object({ version: Type.Literal(1), event: Type.Literal('unlock') })
+  const serialize = (message: object): string => JSON.stringify({ ...message, event: 'unlock' })
+  const messages = [{ version: 2, event: 'unlock' }, { version: 1, event: 'lock' }]
+  const { logs } = await sendAll(t, send, messages, { serializerCompiler: () => serialize })
+  t.strictSame(logs.map((line) => line.field), ['message/event'])
+})

@@ -32,9 +32,13 @@ export function watchConstants (
       // An app may leave a constant to the serializer.
       if (given === value || given === undefined || given === null) continue
       if (maySerializeAs(given, value)) continue
-      constants = []
-      if (wasWritten(json, path, value)) onOverwrite(`/${path.join('/')}`, value)
-      break
+      if (wasWritten(json, path, value)) {
+        constants = []
+        onOverwrite(`/${path.join('/')}`, value)
+        break
+      }
+      // The serializer does not write this constant, and parsing each message would be slow.
+      constants = constants.filter((other) => other.path !== path)
     }
     return json
   }
