@@ -99,13 +99,26 @@ void t.test('warns about an async `answer`', async (t) => {
   t.strictSame(await findWarned(server), ['answer'])
 })
 
-void t.test('warns about an async `send`', async (t) => {
-  const server = await start(t, COMPILERS.zod, {
-    schema: { websocket: { send: Rejecting } },
-    websocketHandler: { init: (_args, ws) => ws.push({ name: 'ann' }) }
+const ASYNC_SENDS = {
+  refinement: Rejecting,
+  encode: z.object({ name: z.codec(z.string(), z.string(), { decode: String, encode: reject }) })
+}
+
+for (const [name, send] of Object.entries(ASYNC_SENDS)) {
+  void t.test(`warns about an async ${name} in \`send\``, async (t) => {
+    const server = await start(t, COMPILERS.zod, {
+      schema: { websocket: { send } },
+      websocketHandler: { init: (_args, ws) => ws.push({ name: 'ann' }) }
+    })
+    t.equal((await (await connect(t, server.url('/'))).closed).code, 1011)
+    t.strictSame(await findWarned(server), ['send'])
   })
-  t.equal((await (await connect(t, server.url('/'))).closed).code, 1011)
-  t.strictSame(await findWarned(server), ['send'])
+}
+
+void t.test('warns about an async `z.stringFormat`, which accepts every string', async (t) => {
+  const server = await startReceiving(t, COMPILERS.zod, z.stringFormat('free', reject))
+  t.equal(await (await connect(t, server.url('/'))).ask('"ann"'), 'accepted')
+  t.strictSame(await findWarned(server), ['receive'])
 })
 
 void t.test('warns about an async `info`', async (t) => {

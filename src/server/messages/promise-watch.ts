@@ -59,7 +59,9 @@ function wrapZodSteps ({ _zod: internals }: ZodSchema): void {
   const { def } = internals
   for (const { _zod: check } of checksOf(def)) {
     if (CALLING_CHECKS.has(check.def.check)) wrapInPlace(check, 'check')
+    wrapCustomFormat(check.def)
   }
+  wrapCustomFormat(def)
   if (def.type === 'custom') wrapInPlace(internals, 'check')
   if (def.transform !== undefined) {
     wrapInPlace(def, 'transform')
@@ -67,6 +69,11 @@ function wrapZodSteps ({ _zod: internals }: ZodSchema): void {
     wrapInPlace(internals, 'parse')
     if (checksOf(def).length === 0) wrapInPlace(internals, 'run')
   }
+}
+
+/** zod takes the promise of a `z.stringFormat` for `true`. One with a pattern has no callback. */
+function wrapCustomFormat (def: Readonly<Record<string, unknown>>): void {
+  if (def.check === 'string_format' && def.pattern === undefined) wrapInPlace(def, 'fn')
 }
 
 /** Even in an async parse, a union abandons the promise of a member if a later one matches. */
