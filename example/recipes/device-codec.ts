@@ -7,9 +7,9 @@ const HEADER_BYTES = 4
 
 export const Reading = Type.Object({
   event: Type.Literal('reading'),
-  measuredAt: Type.Integer({ minimum: 0 }),
+  measuredAt: Type.Integer({ minimum: 0, maximum: Date.UTC(2100, 0, 1) }),
   celsius: Type.Number({ minimum: -100, maximum: 200 })
-})
+}, { additionalProperties: false })
 
 export const Chunk = Type.Object({
   event: Type.Literal('chunk'),

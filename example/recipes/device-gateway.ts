@@ -37,7 +37,9 @@ export const deviceGateway: FastifyPluginAsyncTypebox<GatewayOptions> = async (a
       maxMessageBytes: 32_768,
       heartbeatIntervalMs: 15_000,
       heartbeatTimeoutMs: 10_000,
-      shutdownMessages: 'finish'
+      shutdownMessages: 'finish',
+      // The time to save a closing connection's backlog. Keep it below `drain.timeoutMs` (30 s).
+      terminateTimeoutMs: 25_000
     },
     async preHandler (request, reply) {
       const token = bearerTokenOf(request)
@@ -59,17 +61,22 @@ export const deviceGateway: FastifyPluginAsyncTypebox<GatewayOptions> = async (a
       handlePresence (_diff, { deviceId }, ws) {
         replaceOlderConnections(deviceId, ws.id)
       },
-      // Otherwise the device's next connection would replace this one, and cut off its backlog.
-      handleDrain (_drain, { deviceId }, ws) {
-        ws.untrack(topicOf(deviceId), deviceId)
-      },
       on: {
         event: {
-          async reading (reading, { deviceId }) {
-            await options.saveReading(deviceId, reading)
+          // An uncaught error would close the connection, and drop the messages that are queued.
+          async reading (reading, { deviceId }, ws) {
+            try {
+              await options.saveReading(deviceId, reading)
+            } catch (error) {
+              ws.log.error({ err: error, deviceId }, 'Could not save a reading')
+            }
           },
-          async chunk (chunk, { deviceId }) {
-            await options.saveChunk(deviceId, chunk)
+          async chunk (chunk, { deviceId }, ws) {
+            try {
+              await options.saveChunk(deviceId, chunk)
+            } catch (error) {
+              ws.log.error({ err: error, deviceId }, 'Could not save a chunk')
+            }
           }
         }
       },
@@ -126,7 +133,7 @@ export const deviceGateway: FastifyPluginAsyncTypebox<GatewayOptions> = async (a
       return
     }
     for (const { address } of older) {
-      // Not awaited: if that node has crashed, new readings would wait for several seconds.
+      // Not awaited: `init` and new readings would wait for the old backlog, or a crashed node.
       void app.websock.ref(address).replace()
     }
   }

@@ -21,7 +21,7 @@ async function startNodes (t: Test) {
   const store = new Store()
   function startNode (): Promise<Gateway> {
     const engine = redisEngine(createClient({ url: `redis://127.0.0.1:${redis.port}` }))
-    const websock = { engine, terminateTimeoutMs: PATIENT_MS, closeTimeoutMs: PATIENT_MS }
+    const websock = { engine, closeTimeoutMs: PATIENT_MS }
     return startGateway(t, { store, websock, commandTimeoutMs: PATIENT_MS })
   }
   return { redis, store, startNode, first: await startNode(), second: await startNode() }
@@ -148,9 +148,10 @@ void t.test('a device that reconnects early in a deploy loses no backlog', { ski
   await turns()
   draining.open()
 
-  await until(async () => !await second.isOnline())
+  await until(() => store.readings.length === 1)
   await second.connectDevice()
-  await until(() => first.countConnections() === 1)
+  // The close frame shows that the new connection has replaced the draining one.
+  await until(() => !isOpen(device))
   reconnected.open()
   await closing
   t.strictSame(store.readings, range(5000))

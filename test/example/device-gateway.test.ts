@@ -38,6 +38,8 @@ test('rejects invalid frames of both kinds, and saves the readings behind them',
   const undecodable = /cannot be decoded/
   const frames: Array<[unknown, RegExp]> = [
     [{ ...reading(1), celsius: 'hot' }, /celsius/],
+    [{ ...reading(1), deviceId: 'window' }, /additional properties/],
+    [reading(1e300), /measuredAt/],
     [{ event: 'unknown' }, /does not match/],
     ['null', /does not match/],
     ['{', undecodable],
@@ -57,15 +59,28 @@ test('rejects invalid frames of both kinds, and saves the readings behind them',
   t.strictSame([store.readings, store.chunks], [[2], []])
 })
 
-test('an error of the store is logged, and closes only that connection', async (t) => {
+test('a failed save is logged, and the messages behind it are saved', async (t) => {
   const { connectDevice, store, logs, isOnline } = await startGateway(t)
-  const door = await connectDevice()
-  await connectDevice('window')
-  store.beforeSave = async () => { throw new Error('the disk is full') }
-  door.send(reading(1))
-  t.equal((await door.closed).code, 1011)
-  t.strictSame(logs.map(({ err }) => err?.message), ['the disk is full'])
-  t.strictSame([await isOnline('door'), await isOnline('window')], [false, true])
+  const device = await connectDevice()
+  let saves = 0
+  store.beforeSave = async () => {
+    if (++saves <= 2) throw new Error('the disk is full')
+  }
+  for (const frame of [reading(1), chunk(0, [1]), chunk(1, [2]), reading(2)]) device.send(frame)
+  await until(async () => store.readings.length > 0 || !await isOnline())
+  t.strictSame(store.readings, [2])
+  t.strictSame(store.chunks, [{ deviceId: 'door', offset: 1, bytes: [2] }])
+  t.strictSame(logs.map(({ msg, err }) => [msg, err?.message]), [
+    ['Could not save a reading', 'the disk is full'],
+    ['Could not save a chunk', 'the disk is full']
+  ])
+})
+
+test('a frame above the size limit closes the connection with 1009', async (t) => {
+  const { connectDevice } = await startGateway(t)
+  const device = await connectDevice()
+  device.send(Buffer.alloc(32_769))
+  t.equal((await device.closed).code, 1009)
 })
 
 test("the response to a command is the device's answer", async (t) => {
@@ -154,3 +169,25 @@ test('a replaced connection still saves its queued readings', async (t) => {
   await until(() => store.readings.length === 10)
   t.strictSame(store.readings, range(10))
 })
+
+for (const cause of ['disconnect', 'replacement', 'deploy']) {
+  test(`a backlog of 24 s is saved after a ${cause}`, async (t, clock) => {
+    const { app, connectDevice, store, logs } = await startGateway(t)
+    store.beforeSave = () => new Promise((resolve) => { setTimeout(resolve, 2400) })
+    const device = await connectDevice()
+    for (const index of range(10)) device.send(reading(index))
+    device.socket.ping()
+    await once(device.socket, 'pong')
+
+    if (cause === 'deploy') {
+      void app.websock.drain()
+    } else {
+      if (cause === 'disconnect') device.socket.close()
+      else await connectDevice()
+      await device.closed
+    }
+    await clock.advance(24_000)
+    t.strictSame(store.readings, range(10))
+    t.strictSame(logs, [])
+  })
+}

@@ -10,7 +10,7 @@ export class Store {
   /** The `measuredAt` of each saved reading. */
   readonly readings: number[] = []
   readonly chunks: object[] = []
-  /** Runs before a reading is saved. Replace it to make the store slow, or to make it fail. */
+  /** Runs before each save. Replace it to make the store slow, or to make it fail. */
   beforeSave = async (): Promise<void> => {}
 }
 
@@ -35,6 +35,7 @@ export async function startGateway (
       store.readings.push(measuredAt)
     },
     async saveChunk (deviceId: string, { offset, bytes }: { offset: number, bytes: Uint8Array }) {
+      await store.beforeSave()
       store.chunks.push({ deviceId, offset, bytes: [...bytes] })
     }
   }
