@@ -16,7 +16,7 @@ const { defineWebsocketRoute } = withTypeProvider<TypeBoxTypeProvider>()
 /** The type of the WebSocket route, for typed clients and tests. */
 export type GameRoute = ReturnType<typeof buildRoute>
 
-/** `POST /games` starts a game. Its players and spectators connect to `/games/:id`. */
+/** `POST /games` creates a game. Its players and spectators connect to `/games/:id`. */
 export const gameRoom: FastifyPluginAsyncTypebox = async (app) => {
   const games = new Map<string, Game>()
 
@@ -93,6 +93,10 @@ function buildRoute (games: ReadonlyMap<string, Game>) {
             }
           }
         }
+      },
+      // By default the connection would close with 1008, and the player could forfeit the game.
+      handleInvalid ({ error }, _state, ws) {
+        return ws.push({ event: 'rejected', reason: error.message })
       },
       handleInfo: (_expired, _state, ws) => ws.stop('normal', [1000, 'the game is over']),
       terminate (_reason, state, ws) {

@@ -15,6 +15,8 @@ export const Snapshot = Type.Object({
   event: Type.Literal('snapshot'),
   players: Type.Object({ x: Player, o: Player }),
   cells: Type.Array(Type.Union([MarkSchema, Type.Null()])),
+  /** False until both players are online at the same time. */
+  started: Type.Boolean(),
   turn: MarkSchema,
   /** A duration and not a time, because the client's clock may be wrong. */
   remainingMs: Type.Integer(),
@@ -34,7 +36,7 @@ export interface GameOptions {
   readonly names: Readonly<Record<Mark, string>>
   /** Called with each message for everybody in the room. */
   readonly onUpdate: (update: Update) => void
-  /** Called when the game has been over for `KEEP_RESULT_MS`. */
+  /** Called when the game has not started in `START_MS`, or has been over for `KEEP_RESULT_MS`. */
   readonly onExpire: () => void
 }
 
@@ -44,6 +46,8 @@ interface Seat {
   graceTimer?: NodeJS.Timeout
 }
 
+/** How long a new game waits for its players. */
+const START_MS = 300_000
 const TURN_MS = 30_000
 const GRACE_MS = 10_000
 const TICK_MS = 50
@@ -65,6 +69,7 @@ export class Game {
   readonly #options: GameOptions
   readonly #seats: Record<Mark, Seat> = { x: {}, o: {} }
   readonly #cells = new Array<Mark | null>(9).fill(null)
+  #started = false
   #turn: Mark = 'x'
   #turnEndsAt = 0
   #result: Static<typeof Result> | undefined
@@ -75,7 +80,7 @@ export class Game {
 
   constructor (options: GameOptions) {
     this.#options = options
-    this.#startTurn('x')
+    this.#expiryTimer = setTimeout(options.onExpire, START_MS)
   }
 
   /** Returns the mark of a player, or undefined for a spectator. */
@@ -88,8 +93,9 @@ export class Game {
       event: 'snapshot',
       players: { x: this.#describePlayer('x'), o: this.#describePlayer('o') },
       cells: [...this.#cells],
+      started: this.#started,
       turn: this.#turn,
-      remainingMs: Math.max(0, this.#turnEndsAt - Date.now())
+      remainingMs: this.#started ? Math.max(0, this.#turnEndsAt - Date.now()) : TURN_MS
     }
     if (this.#result === undefined) {
       return snapshot
@@ -103,6 +109,11 @@ export class Game {
     const previous = seat.address
     seat.address = address
     clearTimeout(seat.graceTimer)
+    if (!this.#started && this.#seats[OPPONENT[mark]].address !== undefined) {
+      this.#started = true
+      clearTimeout(this.#expiryTimer)
+      this.#startTurn('x')
+    }
     this.#sendSnapshot()
     return previous
   }
@@ -114,7 +125,7 @@ export class Game {
       return
     }
     seat.address = undefined
-    if (this.#result === undefined) {
+    if (this.#started && this.#result === undefined) {
       seat.graceTimer = setTimeout(() => {
         this.#finish({ winner: OPPONENT[mark], by: 'forfeit' })
       }, GRACE_MS)
@@ -124,6 +135,9 @@ export class Game {
 
   /** Makes a move, or returns the reason why it is not allowed. */
   move (mark: Mark, cell: number): string | undefined {
+    if (!this.#started) {
+      return 'the game has not started'
+    }
     if (this.#result !== undefined) {
       return 'the game is over'
     }

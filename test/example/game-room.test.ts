@@ -6,11 +6,17 @@ import { startPlugin } from './helpers.ts'
 
 const { Game } = require('../../example/dist/recipes/game.js')
 
-/** Starts a game, and connects the spectator Eve and both players. No message is left unread. */
-async function start (t: Test) {
+/** Creates a game to which nobody has connected yet. */
+async function create (t: Test) {
   const server = await startPlugin(t, 'recipes/game-room')
   const response = await server.app.inject().post('/games').body({ x: 'ann', o: 'bob' })
   const open = (name: string) => connect(t, server.url(`/games/${response.json().id}?name=${name}`))
+  return { server, open }
+}
+
+/** Starts a game, and connects the spectator Eve and both players. No message is left unread. */
+async function start (t: Test) {
+  const { server, open } = await create(t)
   const eve = await open('eve')
   const ann = await open('ann')
   const bob = await open('bob')
@@ -51,6 +57,7 @@ test('players and spectators receive the same game', async (t) => {
     event: 'snapshot',
     players: { x: { name: 'ann', online: true }, o: { name: 'bob', online: true } },
     cells: ['x', 'x', 'x', 'o', 'o', null, null, null, null],
+    started: true,
     turn: 'x',
     remainingMs: 0,
     result: { winner: 'x', by: 'line' }
@@ -79,6 +86,37 @@ test('a move against the rules is rejected, and changes nothing', async (t) => {
 test('a game needs two different players', async (t) => {
   const { app } = await startPlugin(t, 'recipes/game-room')
   t.equal((await app.inject().post('/games').body({ x: 'ann', o: 'ann' })).statusCode, 400)
+})
+
+test('the game and its turn clock start when both players are online', async (t, clock) => {
+  const { open } = await create(t)
+  const eve = await open('eve')
+  const early = await open('ann')
+  t.equal(await rejectionOf(early, 4), 'the game has not started')
+  await nextWhere(eve, ({ players }) => players.x.online)
+  early.socket.terminate()
+  await nextWhere(eve, ({ players }) => !players.x.online)
+  await clock.advance(290_000)
+
+  const bob = await open('bob')
+  t.hasStrict(await bob.nextJson(), { started: false, remainingMs: 30_000, result: undefined })
+  await open('ann')
+  t.hasStrict(await bob.nextJson(), { started: true, result: undefined })
+  await clock.advance(29_999)
+  t.equal((await (await open('ann')).nextJson<any>()).result, undefined)
+  await clock.advance(1)
+  const { result } = await nextWhere(bob, ({ result }) => result)
+  t.strictSame(result, { winner: 'o', by: 'timeout' }, 'a reconnect does not restart the clock')
+})
+
+test('a game that does not start is deleted after five minutes', async (t, clock) => {
+  const { open } = await create(t)
+  await clock.advance(299_999)
+  const ann = await open('ann')
+  t.hasStrict(await ann.nextJson(), { started: false })
+  await clock.advance(1)
+  t.strictSame(await ann.closed, { code: 1000, reason: 'the game is over' })
+  t.strictSame(await (await open('bob')).closed, { code: 4404, reason: 'no such game' })
 })
 
 test('each move restarts the turn clock, and a player who runs out loses', async (t, clock) => {
@@ -156,11 +194,10 @@ test('a finished game is deleted after a minute', async (t, clock) => {
   t.strictSame(server.logs, [])
 })
 
-test('an invalid message closes only its own connection', async (t) => {
-  const { ann, eve } = await start(t)
-  ann.send({ event: 'move', cell: 9 })
-  t.equal((await ann.closed).code, 1008)
-  t.hasStrict(await eve.nextJson(), { players: { x: { online: false }, o: { online: true } } })
+test('an invalid message is rejected, and the player continues', async (t) => {
+  const { ann, play } = await start(t)
+  t.match(await rejectionOf(ann, 9), /cell/)
+  t.hasStrict(await play(4), { turn: 'o' })
 })
 
 test('after an error in a callback, the player reconnects and continues', async (t) => {
