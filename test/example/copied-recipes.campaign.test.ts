@@ -1,6 +1,7 @@
-import { spawn, spawnSync } from 'node:child_process'
+import { execFile, spawn, spawnSync } from 'node:child_process'
 import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
 import { namedBlocksOf, readPage, RECIPES, ROOT } from '../docs/pages.ts'
 import { createFolder, startRedis } from '../helpers/brokers.ts'
@@ -50,14 +51,18 @@ function pin (name: string): string {
   return `${name}@${name === 'tsx' ? TSX_VERSION : lockedVersionOf(name)}`
 }
 
-void t.test('the game room and its test run in an empty project', async (t) => {
+void t.test('the game room, its client and its test run in an empty project', async (t) => {
   const project = await createProject(t, 'game-room')
   const server = await startProgram(t, ['node', ...TSX, 'server.ts'], project)
   const response = await sendJson(server.http('/games'), 'POST', { x: 'ann', o: 'bob' })
   const { id } = await response.json() as { id: string }
-  const ann = await connect(t, server.ws(`/games/${id}?name=ann`))
-  t.hasStrict(await ann.nextJson(), { turn: 'x' })
-  t.hasStrict(await ann.askJson({ event: 'move', cell: 4 }), { turn: 'o' })
+  const players = await Promise.all(['ann', 'bob'].map((name) => {
+    const args = [...TSX, '--experimental-websocket', 'client.ts', id, name]
+    return promisify(execFile)('node', args, {
+      cwd: project, env: { ...env, SERVER_URL: server.ws('') }, timeout: 120_000
+    })
+  }))
+  for (const { stdout } of players) t.match(stdout, "{ by: 'line', winner: 'x' }")
 
   const args = [...TSX, '--test', '--test-reporter=tap', 'game-room.test.ts']
   const { stdout } = spawnSync('node', args, {
@@ -80,12 +85,34 @@ void t.test('the device gateway and its device run in an empty project', {
   })
   t.teardown(() => device.kill('SIGKILL'))
 
-  const command = () => fetch(second.http('/devices/door-1/commands'), {
+  const command = (deviceId: string) => fetch(second.http(`/devices/${deviceId}/commands`), {
     method: 'POST',
     headers: { authorization: 'Bearer operator-token', 'content-type': 'application/json' },
     body: JSON.stringify({ name: 'lock' })
   })
-  const response = await untilAnswered(command, ({ ok }) => ok, 60_000)
+  const response = await untilAnswered(() => command('door-1'), ({ ok }) => ok, 60_000)
   t.strictSame(await response.json(), { ok: true })
+
+  // A command is in flight on a keep-alive connection when its node gets SIGTERM.
+  const open = (node: typeof first, deviceId: string) => {
+    const headers = { authorization: `Bearer token-of-${deviceId}` }
+    return connect(t, node.ws(`/devices/${deviceId}/socket`), { headers })
+  }
+  const [slow, witness] = await Promise.all([open(first, 'door-2'), open(second, 'door-3')])
+  await untilAnswered(async () => {
+    const headers = { authorization: 'Bearer operator-token' }
+    const status = await fetch(second.http('/devices/door-2'), { headers })
+    return await status.json() as { online: boolean }
+  }, ({ online }) => online)
+  const pending = command('door-2')
+  const { ref } = await slow.nextJson<{ ref: string }>()
+  const stopped = second.stop()
+  t.equal((await witness.closed).code, 1012)
+  slow.send({ ok: true, ref })
+
+  const last = await pending
+  t.strictSame(await last.json(), { ok: true })
+  t.equal(last.headers.get('connection'), 'close')
+  t.equal(await stopped, 0)
   t.equal(await first.stop(), 0)
 })
