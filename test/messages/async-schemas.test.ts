@@ -29,7 +29,7 @@ const ASYNC_ZOD: Record<string, object> = {
   'a transform': z.object({ name: z.string().transform(reject) }),
   'a transform of zod/mini': mini.object({ name: mini.transform(async () => await reject()) }),
   'a getter': z.object({ get name () { return z.string().refine(reject) } }),
-  'a pipe': z.object({ name: z.string().transform(reject).pipe(z.string()).refine(() => true) }),
+  'a pipe': z.object({ name: z.string().transform(reject).pipe(z.any()).refine(() => true) }),
   'a codec': z.object({
     name: z.codec(z.string(), z.string(), { decode: reject, encode: String }).refine(() => true)
   }),

@@ -1,7 +1,7 @@
 import { isPlainObject, toJson } from '../foreign-value.ts'
 import { getOrAdd } from '../maps.ts'
 import type { MessageCompilers } from '../messages/compilers.ts'
-import { isObject } from '../messages/subschemas.ts'
+import { isObject, toObject } from '../messages/subschemas.ts'
 import { outlineOf, type Outline } from './declared-fields.ts'
 
 /** Returns the path of an undeclared field in a parsed value, such as `/user/passwordHash`. */
@@ -96,7 +96,8 @@ function readChildren (root: Outline): Children {
     others.push(...outline.others())
     for (const variant of outline.variants()) found.set(variant.schema, variant)
   }
-  const hasOpaqueMember = [...found.values()].some(({ schema }) => Object.keys(schema).length === 0)
+  const hasOpaqueMember = [...found.values()]
+    .some(({ schema }) => Object.keys(toObject(schema)).length === 0)
   return { named, others, hasOpaqueMember }
 }
 
