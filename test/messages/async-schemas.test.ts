@@ -17,6 +17,7 @@ import { STANDARD_COMPILERS } from '../procedures/standard-compilers.ts'
 
 const reject = (): Promise<never> => Promise.reject(new Error('no database'))
 const Rejecting = z.object({ name: z.string().refine(reject) })
+const RejectingName = z.string().refine(reject)
 const careless = STANDARD_COMPILERS['takes a promise for success']
 /** What each compiler makes of a message whose validation is async. */
 const BY_VERDICT = { rejected: COMPILERS.zod, accepted: careless }
@@ -28,8 +29,8 @@ const ASYNC_ZOD: Record<string, object> = {
   'a superRefine': z.object({ name: z.string() }).superRefine(async () => { await reject() }),
   'a transform': z.object({ name: z.string().transform(reject) }),
   'a transform of zod/mini': mini.object({ name: mini.transform(async () => await reject()) }),
-  'a getter': z.object({ get name () { return z.string().refine(reject) } }),
-  'a pipe': z.object({ name: z.string().transform(reject).pipe(z.any()).refine(() => true) }),
+  'a getter': z.object({ get name () { return RejectingName } }),
+  'a pipe': z.object({ name: z.preprocess(reject, z.string()).refine(() => true) }),
   'a codec': z.object({
     name: z.codec(z.string(), z.string(), { decode: reject, encode: String }).refine(() => true)
   }),
