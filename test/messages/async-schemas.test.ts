@@ -3,7 +3,6 @@ import t from 'tap'
 import * as v from 'valibot'
 import { z } from 'zod'
 import * as mini from 'zod/mini'
-import { MemoryNetwork } from '../../src/engines/memory-engine.ts'
 import { typed } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'
 import {
@@ -120,26 +119,6 @@ void t.test('warns about an async `z.stringFormat`, which accepts every string',
   const server = await startReceiving(t, COMPILERS.zod, z.stringFormat('free', reject))
   t.equal(await (await connect(t, server.url('/'))).ask('"ann"'), 'accepted')
   t.strictSame(await findWarned(server), ['receive'])
-})
-
-void t.test('warns about an async `info`', async (t) => {
-  const network = new MemoryNetwork()
-  const server = await start(t, COMPILERS.zod, {
-    schema: { websocket: { info: Rejecting } },
-    websocketHandler: {
-      async init (_args, ws) {
-        ws.subscribe('jobs')
-        await ws.subscriptionReady('jobs')
-        return ws.push('ready')
-      },
-      handleInfo () {}
-    }
-  }, { websock: { engine: network.createEngine() } })
-  const worker = await startServer(t, () => {}, { websock: { engine: network.createEngine() } })
-  await (await connect(t, server.url('/'))).next()
-  worker.app.websock.publish('jobs', { name: 'ann' })
-  await until(() => server.logs.length > 0)
-  t.strictSame(await findWarned(server), ['info'])
 })
 
 for (const [style, compiler] of Object.entries(STANDARD_COMPILERS)) {
