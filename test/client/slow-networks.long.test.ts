@@ -7,9 +7,9 @@ import { readPage } from '../docs/pages.ts'
 import { startRoute, startUntyped, type Teardown } from '../helpers/server.ts'
 import { connect, defer, startScripted, until, type Message } from './helpers.ts'
 
-/** Returns the first options of the plugin or of a route that a page of the docs shows. */
+/** Returns the first options of the plugin or of a route that a page shows in several lines. */
 function optionsOf (page: string): WebsockOptions {
-  const [, literal] = /(?:register\(websock, |websocketOptions: )(\{[^]*?\n( *)\})(?=,?\)?\n)/
+  const [, literal] = /(?:register\(websock, |websocketOptions: )(\{\n[^]*?\n( *)\})(?=,?\)?\n)/
     .exec(readPage(page)) ?? []
   // eslint-disable-next-line no-new-func -- an object literal from our own docs
   return new Function(`return ${literal}`)() as WebsockOptions

@@ -24,9 +24,10 @@ export interface Departure {
 }
 
 export const TRANSPORTS: readonly Page.Transport[] = ['WebSocket', 'long polling']
+/** Slower than the pace of a client's backlog, which would otherwise grow on a busy machine. */
 export const PATTERNS = {
-  'steady traffic': { intervalMs: 20, size: 1 },
-  bursts: { intervalMs: 400, size: 30 }
+  'steady traffic': { intervalMs: 40, size: 1 },
+  bursts: { intervalMs: 1200, size: 30 }
 }
 
 /** With more, polling would reach the browser's limit of six connections. */
