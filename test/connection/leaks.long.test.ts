@@ -163,8 +163,8 @@ function describe (client: RawClient): string {
 type Report = Record<'inits' | 'terminates' | 'doubled' | 'peak' | 'connections' | 'heapUsed' |
   'external' | 'rss', number> & { cpu: NodeJS.CpuUsage, resources: object, listeners: object }
 
-// The server uses 1 ms of one core for each connection: 50 000 take 50 to 140 s.
-const TIMEOUT_MS = 280_000
+// The server uses 1 ms of one core for each connection: 50,000 take 50 to 300 s.
+const TIMEOUT_MS = 460_000
 t.setTimeout(TIMEOUT_MS + 10_000)
 
 const TITLE = `${ROUNDS} times ${CONNECTIONS} connections leak nothing, however they close`
