@@ -3,7 +3,7 @@ import t from 'tap'
 import * as v from 'valibot'
 import { z } from 'zod'
 import * as mini from 'zod/mini'
-import { typed } from '../../src/index.ts'
+import { createProcedure, typed } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'
 import {
   addUntyped, startServer, type ServerOptions, type Teardown, type TestServer, type UntypedRoute
@@ -266,4 +266,45 @@ void t.test('a transform can start an async parse with a part of `send`', async 
   const client = await connect(t, server.url('/'))
   t.equal(await client.ask('"ann"'), '"resolved"')
   t.equal(await client.ask('"bob"'), '"no database"')
+})
+
+void t.test('a transform may be a function without `apply`', async (t) => {
+  const trim = (text: string): string => text.trim()
+  Object.setPrototypeOf(trim, null)
+  const server = await startReceiving(t, COMPILERS.zod, z.string().transform(trim))
+  t.equal(await (await connect(t, server.url('/'))).ask('" ann "'), 'accepted')
+})
+
+void t.test('a compiler may leave the awaited result of a parse in the message', async (t) => {
+  const receive = z.object({ json: z.string().transform((text) => JSON.parse(text)) })
+  const isValid = async (data: unknown): Promise<boolean> => {
+    try {
+      return (await receive['~standard'].validate(data)).issues === undefined
+    } catch {
+      return false
+    }
+  }
+  const compiler = () => (data: any) => {
+    data.isValid = isValid(data)
+    return true
+  }
+  const server = await start(t, compiler as never, {
+    schema: { websocket: { receive } },
+    websocketHandler: {
+      handleIn: async (message, _state, ws) => ws.push(String(await message.isValid))
+    }
+  })
+  t.equal(await (await connect(t, server.url('/'))).ask({ json: '{' }), 'false')
+})
+
+void t.test('a procedure can share a union with `z.promise` with an async `receive`', async (t) => {
+  const Value = z.union([z.boolean(), z.string().refine(async () => true), z.promise(z.number())])
+  const get = createProcedure().query({ input: Value, handler: (input) => input })
+  const server = await start(t, COMPILERS.zod, {
+    schema: { websocket: { receive: Value } },
+    websocketHandler: { ...ANSWERING, procedures: { get } }
+  })
+  const client = await connect(t, server.url('/'))
+  t.equal(await client.ask('"a"'), 'rejected')
+  t.hasStrict(await client.askJson({ $call: 'get', ref: '1', input: 1 }), { result: 1 })
 })

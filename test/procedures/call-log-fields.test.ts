@@ -88,3 +88,16 @@ void t.test('a method that is called on a child writes the bindings of that chil
   const lines = await linesOf(t, ({ log }) => log.info.call(log.child({ n: 1 }), 'a'))
   t.strictSame(lines, ['{"level":30,"procedure":"save","ref":"r1","n":1,"msg":"a"}'])
 })
+
+void t.test("no frame of the library is between a formatter and the log's caller", async (t) => {
+  const formatters = { log: () => ({ frames: new Error().stack?.split('\n').slice(2) }) }
+  const [line = ''] = await linesOf(t, ({ log }) => log.info({ n: 1 }, 'a'), { formatters })
+  const frames: string[] = JSON.parse(line).frames
+  t.match(frames.find((frame) => !frame.includes('node_modules')), 'call-log-fields.test.ts')
+})
+
+void t.test("the app's own `streamWrite` hook still runs", async (t) => {
+  const hooks = { streamWrite: (line: string) => line.replace('secret', '***') }
+  const lines = await linesOf(t, ({ log }) => log.info({ ref: 7 }, 'secret'), { hooks })
+  t.strictSame(lines, ['{"level":30,"procedure":"save","ref":7,"msg":"***"}'])
+})

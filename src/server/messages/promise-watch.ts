@@ -1,7 +1,7 @@
 import { ignoreRejection } from '../foreign-value.ts'
 import { isAsyncValibot } from './async-check.ts'
 import { visitWhenParsed } from './zod-visit.ts'
-import { checksOf, isZodSchema, type ZodSchema } from './zod.ts'
+import { checksOf, contains, isZodSchema, type ZodSchema } from './zod.ts'
 
 /*
  * Only a call shows whether a refinement or a transform returns a promise, and a synchronous parse
@@ -79,7 +79,10 @@ function wrapCustomFormat (def: Readonly<Record<string, unknown>>): void {
 /** Even in an async parse, a union abandons the promise of a member if a later one matches. */
 function wrapUnionMembers ({ _zod: { def } }: ZodSchema): void {
   if (def.type !== 'union') return
-  for (const member of def.options as ZodSchema[]) wrapInPlace(member._zod, 'run')
+  for (const member of def.options as ZodSchema[]) {
+    // A procedure awaits a `z.promise` even in a synchronous parse.
+    if (!contains(member, ({ type }) => type === 'promise')) wrapInPlace(member._zod, 'run')
+  }
 }
 
 function wrapInPlace (holder: object, key: string): void {
@@ -93,7 +96,8 @@ function wrapInPlace (holder: object, key: string): void {
 
 function wrap (step: Step): Step {
   function watched (this: unknown, ...args: Parameters<Step>): unknown {
-    const result = step.apply(this, args)
+    // A callback may be a function without `apply`, such as a type of ArkType.
+    const result: unknown = Reflect.apply(step, this, args)
     if (!(result instanceof Promise)) return result
     ignoreRejection(result)
     onCurrentPromise?.()

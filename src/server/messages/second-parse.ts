@@ -25,7 +25,7 @@ interface Watch {
 /** What the async parse has thrown before it could return a promise. */
 interface Thrown {
   readonly error: unknown
-  /** True if the compiler's function has called `then` or `catch` on the rejected promise. */
+  /** True if the compiler's function listens to the rejected promise. */
   hasListener: boolean
 }
 
@@ -103,12 +103,14 @@ function watchValidate (schema: ZodSchema): Watch | undefined {
   return watch
 }
 
+/** `then`, `catch` and `await` all read a promise's `constructor` immediately. */
 function noteListener (promise: Promise<unknown>, thrown: Thrown): void {
-  const then = promise.then.bind(promise)
-  promise.then = (onFulfilled, onRejected) => {
-    thrown.hasListener = true
-    return then(onFulfilled, onRejected)
-  }
+  Object.defineProperty(promise, 'constructor', {
+    get () {
+      thrown.hasListener = true
+      return Promise
+    }
+  })
 }
 
 /** Notes what the async parse throws during a call, which zod would turn into a rejection. */

@@ -1,7 +1,7 @@
-type ToJson = (this: unknown, ...args: unknown[]) => string
+interface Hooks { readonly streamWrite?: (line: string) => string }
 
-/** The key of the method with which pino turns an entry into a line. Found at the first use. */
-let toJsonKey: symbol | undefined
+/** Where a pino logger keeps its option `hooks`, which `child` does not accept. */
+const HOOKS = Symbol.for('pino.hooks')
 
 /**
  * Makes a pino child and its descendants leave out one of these bindings wherever the app writes
@@ -11,20 +11,12 @@ let toJsonKey: symbol | undefined
 export function omitRepeatedBindings (
   child: object, bindings: Readonly<Record<string, string>>
 ): void {
-  if (toJsonKey === undefined || !(toJsonKey in child)) toJsonKey = findToJsonKey(child)
-  if (toJsonKey === undefined) return
-  const toJson = Reflect.get(child, toJsonKey) as ToJson
-  const withoutRepeats: ToJson = function (...args) {
-    return Object.entries(bindings).reduce(omitIfRepeated, toJson.apply(this, args))
+  const hooks = Reflect.get(child, HOOKS) as Hooks | undefined
+  const streamWrite = (line: string): string => {
+    const withoutRepeats = Object.entries(bindings).reduce(omitIfRepeated, line)
+    return hooks?.streamWrite ? hooks.streamWrite(withoutRepeats) : withoutRepeats
   }
-  Reflect.set(child, toJsonKey, withoutRepeats)
-}
-
-function findToJsonKey (log: object | null): symbol | undefined {
-  if (log === null) return undefined
-  const keys = Object.getOwnPropertySymbols(log)
-  return keys.find(({ description }) => description === 'pino.asJson') ??
-    findToJsonKey(Object.getPrototypeOf(log) as object | null)
+  Reflect.set(child, HOOKS, { ...hooks, streamWrite })
 }
 
 function omitIfRepeated (line: string, [key, value]: [string, string]): string {

@@ -54,6 +54,8 @@ export function buildFindUndeclared (
     const seen = new Set<object>()
     const search = (value: unknown, outlines: readonly Outline[]): string | undefined => {
       if (!isContainer(value) || outlines.length === 0 || seen.has(value)) return undefined
+      // The `toJSON` of a Buffer would copy each byte.
+      if (ArrayBuffer.isView(value)) return undefined
       seen.add(value)
       const json = toJson(value)
       if (!isContainer(json) || ArrayBuffer.isView(json)) return undefined
