@@ -5,7 +5,9 @@ import { typed } from '../../src/index.ts'
 import { retainedBy } from '../helpers/memory.ts'
 import { procedure, start } from '../procedures/server.ts'
 
-const ROUNDS = 3
+const WARM_UP_ROUNDS = 2
+const MEASURED_ROUNDS = 3
+const ROUNDS = WARM_UP_ROUNDS + MEASURED_ROUNDS
 const CLIENTS = 300
 const JOINS_PER_CLIENT = 5
 const CLIENTS_PER_ROOM = 10
@@ -37,11 +39,13 @@ async function measureJoins (t: Test, buildJoin: BuildJoin): Promise<number> {
     return socket
   }))
 
-  // Only the last round counts. The others compile code, and free the previous test's garbage.
-  let bytes = 0
+  // The first rounds compile code, and free the previous test's garbage. Late compilation adds to
+  // some of the others, whereas the cost of a join is in all of them.
+  let bytes = Infinity
   for (let round = 0; round < ROUNDS; round++) {
     const sockets = await connectAll()
-    bytes = await retainedBy(() => joinRooms(sockets, round, buildJoin))
+    const retained = await retainedBy(() => joinRooms(sockets, round, buildJoin))
+    if (round >= WARM_UP_ROUNDS) bytes = Math.min(bytes, retained)
   }
   t.equal(websock.stats().subscriptions, ROUNDS * CLIENTS * JOINS_PER_CLIENT)
   return Math.round(bytes / CLIENTS / JOINS_PER_CLIENT)
