@@ -55,7 +55,9 @@ void t.test('vitest runs the test of docs/guides/testing.md, which can fail', as
     .replace('t.after(', 'onTestFinished(')
   t.match(source, /vitest[^]*\(\{ onTestFinished \}\)[^]*onTestFinished\(/)
   const vitest = [
-    join(ROOT, 'node_modules/vitest/vitest.mjs'), 'run', '--root', join(ROOT, 'test/fixtures')
+    join(ROOT, 'node_modules/vitest/vitest.mjs'), 'run', '--root', join(ROOT, 'test/fixtures'),
+    // On a busy machine, the default of 5 s expires before the wait that is meant to fail.
+    '--testTimeout=60000'
   ]
   const mocked = withMockedTimers(source, 'vitest', 'vi', 'vi.useRealTimers()')
   t.match(await run(t, mocked, vitest), { code: 0, output: /1 passed/ }, 'mocked timers')
