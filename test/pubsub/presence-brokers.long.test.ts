@@ -43,6 +43,9 @@ for (const [broker, [program, start]] of Object.entries(BROKERS)) {
     const createEngine = await start(t)
     const one = await startPresenceNode(t, websock, await createEngine())
     const two = await startPresenceNode(t, websock, await createEngine())
+    // The snapshots of their own start must not count as those of the third node's.
+    for (const [key, node] of Object.entries({ one, two })) node.websock.track('started', key)
+    await until(() => [one, two].every((node) => node.websock.presence('started').length === 2))
     one.trackUsers()
     two.trackUsers()
     await until(() => one.count() === 2 * USERS && two.count() === 2 * USERS, 'no replication')
