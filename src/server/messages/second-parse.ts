@@ -105,7 +105,7 @@ function watchValidate (schema: ZodSchema): Watch | undefined {
 
 /** `then`, `catch` and `await` all read a promise's `constructor` immediately. */
 function noteListener (promise: Promise<unknown>, thrown: Thrown): void {
-  Object.defineProperty(promise, 'constructor', {
+  void Object.defineProperty(promise, 'constructor', {
     get () {
       thrown.hasListener = true
       return Promise
