@@ -30,6 +30,6 @@ export interface MessageCompilers {
   readonly locate: (schema: object) => Located
   /** Is shown the values that a JSON Schema's serializer may not write as they are. */
   readonly observe?: Observe
-  /** Is told when a JSON Schema's serializer has replaced a value with the schema's `const`. */
+  /** Called when a JSON Schema's serializer has replaced a value with the schema's `const`. */
   readonly onOverwrite?: OnOverwrite
 }

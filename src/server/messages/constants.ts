@@ -4,7 +4,7 @@ import { toObject } from './subschemas.ts'
 
 type Serialize = (message: unknown) => string
 
-/** Is told the path, such as `/event`, and the constant that was sent in place of another value. */
+/** Receives the path, such as `/event`, and the constant that has replaced another value. */
 export type OnOverwrite = (path: string, constant: Literal) => void
 
 interface Constant {
