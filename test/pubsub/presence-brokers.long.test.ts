@@ -4,6 +4,7 @@ import { natsEngine } from '../../src/engines/nats-engine.ts'
 import { postgresEngine } from '../../src/engines/postgres-engine.ts'
 import { redisEngine } from '../../src/engines/redis-engine.ts'
 import websock from '../../src/index.ts'
+import { PRESENCE } from '../../src/server/pubsub/broker/envelope.ts'
 import { startNats, startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { openNats } from '../helpers/engines.ts'
@@ -43,9 +44,6 @@ for (const [broker, [program, start]] of Object.entries(BROKERS)) {
     const createEngine = await start(t)
     const one = await startPresenceNode(t, websock, await createEngine())
     const two = await startPresenceNode(t, websock, await createEngine())
-    // The snapshots of their own start must not count as those of the third node's.
-    for (const [key, node] of Object.entries({ one, two })) node.websock.track('started', key)
-    await until(() => [one, two].every((node) => node.websock.presence('started').length === 2))
     one.trackUsers()
     two.trackUsers()
     await until(() => one.count() === 2 * USERS && two.count() === 2 * USERS, 'no replication')
@@ -64,3 +62,39 @@ for (const [broker, [program, start]] of Object.entries(BROKERS)) {
     t.strictSame([one.snapshotParts(), two.snapshotParts()], before)
   })
 }
+
+void t.test('a snapshot stays direct if a delta precedes the confirmation of a subscription', {
+  skip: skipWithout('redis-server')
+}, async (t) => {
+  const { port } = await startRedis(t)
+  const createEngine = () => redisEngine(createClient({ socket: { port } }))
+  const running = await startPresenceNode(t, websock, createEngine())
+  const bystander = await startPresenceNode(t, websock, createEngine())
+  running.trackUsers()
+  await until(() => bystander.count() === USERS, 'no replication')
+
+  // A broker's client can read a confirmation and the first messages in one chunk. It then
+  // delivers those before the promise of the subscription resolves.
+  const engine = createEngine()
+  const subscribe = engine.subscribe.bind(engine)
+  const publish = engine.publish.bind(engine)
+  let hasRequested = false
+  engine.subscribe = async (topic) => {
+    await subscribe(topic)
+    if (topic !== PRESENCE) return
+    running.websock.track('status', 'ann')
+    await until(() => hasRequested, 'no request for a snapshot')
+  }
+  engine.publish = (topic, payload) => {
+    hasRequested ||= Buffer.from(payload).includes('"type":"ask"')
+    return publish(topic, payload)
+  }
+  const added = await startPresenceNode(t, websock, engine)
+  await until(() => added.count() === USERS, 'no snapshot')
+
+  // This delta reaches the bystander after any snapshot that went to all nodes.
+  added.websock.track('status', 'bob')
+  await until(() => bystander.websock.presence('status').length === 2, 'no delta')
+  t.ok(added.snapshotParts() >= 2)
+  t.equal(bystander.snapshotParts(), 0)
+})
