@@ -90,7 +90,7 @@ void t.test('with the compilers, the log has the error that a transform throws',
   const { api, logs } =
     await serve(t, validatorCompiler, { echo: procedure.query({ input, handler: echo }) })
   t.equal((await outcomeOf(api.echo('ann'))).statusCode, 500)
-  t.strictSame(logs.map(({ err }) => err?.message), ['broken'])
+  t.strictSame(logs.map(({ err }) => err?.message), ['The schema is async, or has thrown: broken'])
 })
 
 void t.test('TypeBox changes no input, and checks no constraint of an output', async (t) => {

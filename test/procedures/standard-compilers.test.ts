@@ -95,3 +95,14 @@ void t.test('a compiler may reject a value for which zod returns a promise', asy
   const { api } = await serve(t, compiler, { read })
   t.match(await outcomeOf(api.read({ json: '{' })), { statusCode: 400, message: /malformed/ })
 })
+
+void t.test('a compiler may throw its own error if zod returns a promise', async (t) => {
+  const compiler: Compiler = ({ schema }) => (data) => {
+    const result = schema['~standard'].validate(data)
+    if (result instanceof Promise) throw Object.assign(new Error('malformed'), { statusCode: 400 })
+    return toResult(result)
+  }
+  const read = procedure.query({ input: THROWING.zod, handler: echo })
+  const { api } = await serve(t, compiler, { read })
+  t.match(await outcomeOf(api.read({ json: '{' })), { statusCode: 400, message: /malformed/ })
+})

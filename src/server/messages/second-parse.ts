@@ -62,7 +62,8 @@ export function guardSecondParse<T> (
       throw watch.thrown.error
     } catch (error) {
       // A validator that throws for the promise would hide why there is one.
-      throw watch.thrown?.error ?? error
+      if (watch.thrown !== undefined) addCause(error, watch.thrown.error)
+      throw error
     } finally {
       watch.isActive = isActive
       watch.thrown = thrown
@@ -83,6 +84,12 @@ function start (watch: Watch): void {
 function isDeliberate (result: unknown, given: unknown): boolean {
   const { error, value = given } = Object(result) as { error?: unknown, value?: unknown }
   return result === false || (error !== undefined && error !== null) || value !== given
+}
+
+function addCause (error: unknown, cause: unknown): void {
+  if (!(error instanceof Error) || error === cause || 'cause' in error) return
+  // Not enumerable, like the `cause` of the constructor.
+  Reflect.defineProperty(error, 'cause', { value: cause, writable: true, configurable: true })
 }
 
 /** Returns undefined for a frozen schema. */
