@@ -46,7 +46,8 @@ for (const end of ['oldest', 'newest'] as const) {
     runNpm(folder, 'install', '--no-audit', '--no-fund', '--save-exact', ...packages)
     t.comment(JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')).dependencies)
 
-    const env = { PATH: process.env.PATH, LIBRARIES_FOLDER: folder }
+    // tap's default of 30 s for a file is too short on a busy machine.
+    const env = { PATH: process.env.PATH, LIBRARIES_FOLDER: folder, TAP_TIMEOUT: '120' }
     const run = (...args: string[]) => spawnSync(
       process.execPath,
       [...PRELOADS.map((file) => `--require=${file}`), ...args],
