@@ -1,4 +1,5 @@
 import { execFile, spawn, spawnSync } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
 import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -56,13 +57,16 @@ void t.test('the game room, its client and its test run in an empty project', as
   const server = await startProgram(t, ['node', ...TSX, 'server.ts'], project)
   const response = await sendJson(server.http('/games'), 'POST', { x: 'ann', o: 'bob' })
   const { id } = await response.json() as { id: string }
-  const players = await Promise.all(['ann', 'bob'].map((name) => {
-    const args = [...TSX, '--experimental-websocket', 'client.ts', id, name]
+  const play = (gameId: string, name: string) => {
+    const args = [...TSX, '--experimental-websocket', 'client.ts', gameId, name]
     return promisify(execFile)('node', args, {
       cwd: project, env: { ...env, SERVER_URL: server.ws('') }, timeout: 120_000
     })
-  }))
+  }
+  const players = await Promise.all([play(id, 'ann'), play(id, 'bob')])
   for (const { stdout } of players) t.match(stdout, "{ by: 'line', winner: 'x' }")
+  t.match((await play(randomUUID(), 'ann')).stdout, 'no such game')
+  t.equal(await server.stop(), 0)
 
   const args = [...TSX, '--test', '--test-reporter=tap', 'game-room.test.ts']
   const { stdout } = spawnSync('node', args, {
