@@ -1,6 +1,8 @@
 import { spawnSync } from 'node:child_process'
 import { readdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { pathToFileURL } from 'node:url'
 import t, { type Test } from 'tap'
 
 const ROOT = join(__dirname, '../..')
@@ -65,4 +67,12 @@ void t.test('a run counts the assertions of all files, and names the failed ones
   // Each file that ends in a group has one more assertion, for what it leaves behind.
   // tap counts no assertion for a crash, but the exit status reports it.
   t.match(lines.find((line) => line.startsWith('# { total')), 'pass: 7, fail: 4')
+})
+
+void t.test('a run names a file that has blocked until its time limit', async (t) => {
+  const { default: Reporter } = await import(pathToFileURL(join(__dirname, 'reporter.mjs')).href)
+  // This is all that tap prints for a process whose output is still buffered behind another's.
+  const output = ['not ok 2 - timeout!', '  ---', '  expired: test/blocks.test.ts', '  ...', '']
+  const report = await text(new Reporter().end(output.join('\n')))
+  t.strictSame(report.match(/^# FAILED: .*/gm), ['# FAILED: test/blocks.test.ts'])
 })

@@ -43,6 +43,7 @@ export default class Reporter extends Transform {
     const result = RESULT.exec(text)?.groups
     if (this.#details >= 0 && depth > this.#details / 4) {
       this.push(`${line.slice(this.#details)}\n`)
+      if (text.startsWith('expired: ')) this.#nameTimeout(text.slice('expired: '.length))
       return
     }
     this.#details = -1
@@ -77,6 +78,11 @@ export default class Reporter extends Transform {
     }
     this.#pendingFiles = []
     this.#hasProcessFailed = false
+  }
+
+  /** tap may call a process that it has killed "timeout!", and name it only in the details. */
+  #nameTimeout (file) {
+    if (this.#failedFiles.delete('timeout!')) this.#failedFiles.add(file)
   }
 
   #fail (file) {

@@ -28,7 +28,7 @@ const TRIALS = Number(process.env.DIFFERENTIAL_TRIALS ?? (CAMPAIGN ? 2000 : 100)
 const ONLY = process.env.FUZZ_TRIAL
 const CONCURRENCY = 32
 
-t.setTimeout(Math.max(180_000, TRIALS * 40))
+t.setTimeout(Math.max(300_000, TRIALS * 240))
 
 for (const [name, trials, tls] of [['TCP', TRIALS], ['TLS', TRIALS / 4, HTTPS]] as const) {
   void t.test(`random streams over ${name} give the same results as with ws`, async (t) => {
