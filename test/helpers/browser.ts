@@ -55,7 +55,8 @@ export async function openPage (
 }
 
 async function startBrowser (): Promise<Browser> {
-  const executablePath = findProgram('chromium')
+  // The full browser builds a window for each context, which costs more than most pages do.
+  const executablePath = findProgram('chromium-headless-shell') ?? findProgram('chromium')
   if (executablePath === undefined) throw new Error('chromium is not on the PATH')
   // Loaded here: many tests import this file only for `skipWithout`.
   const { chromium } = await import('playwright-core')
