@@ -91,7 +91,9 @@ void t.test('the log, the stats and a metric show the overflow', async (t) => {
     await app.websock.engineReady()
     return app
   }))
-  for (const { websock } of owners) {
+  for (const [index, { websock }] of owners.entries()) {
+    // One node at a time, because all 64 MiB can outlast a wait on a busy machine.
+    await until(() => observer.websock.stats().presence.elsewhere === index * 930, 'no replication')
     for (let user = 0; user < 930; user++) websock.track('room', `${user}`, META)
   }
   await until(() => 'incompleteNodes' in observer.websock.stats().presence, 'no overflow')
