@@ -1,6 +1,6 @@
 'use strict'
 
-const { formatFigure, formatMarkdown, roundFigure } = require('./tables')
+const { formatFigure, formatMarkdown } = require('./tables')
 
 const PREFIX = 'app: '
 const FLOOR = 'bare ws'
@@ -18,7 +18,7 @@ const COLUMNS = {
 
 /**
  * Formats the tables of docs/deployment/performance.md. Returns an empty string if none was
- * measured. A ratio is that of two printed figures, so that a reader can check it.
+ * measured.
  */
 function formatPage (tables) {
   const own = tables.filter(({ name, rows }) =>
@@ -29,16 +29,14 @@ function formatPage (tables) {
     toLine('Idle', rows, ({ value }) => value),
     toLine('In one room', rows, ({ more }) => more.joined)
   ])
-  const formatRatio = (figure, figures) => (figure / figures.get(FLOOR)).toFixed(2)
   return [
-    formatSection('CPU time in microseconds', 'Operation', cpu, formatFigure),
     formatSection('CPU time relative to bare `ws`', 'Operation', cpu, formatRatio),
-    formatSection('Heap per connection in kilobytes', 'Connection', heap, formatFigure)
+    formatSection('Heap per connection in kilobytes', 'Connection', heap, formatValue)
   ].filter(Boolean).join('\n\n')
 }
 
 function toLine (label, rows, read) {
-  return { label, figures: new Map(rows.map((row) => [row.name, roundFigure(read(row))])) }
+  return { label, figures: new Map(rows.map((row) => [row.name, read(row)])) }
 }
 
 function formatSection (title, firstHeading, lines, format) {
@@ -46,10 +44,20 @@ function formatSection (title, firstHeading, lines, format) {
   const names = Object.keys(COLUMNS).filter((name) => lines.some((line) => line.figures.has(name)))
   const body = lines.map(({ label, figures }) => [
     label,
-    ...names.map((name) => figures.has(name) ? format(figures.get(name), figures) : '')
+    ...names.map((name) => figures.has(name) ? format(name, figures) : '')
   ])
   const head = [firstHeading, ...names.map((name) => COLUMNS[name])]
   return `### ${title}\n\n${formatMarkdown(head, body)}`
+}
+
+/** The reference shows its time instead of 1.00, so that a reader can compute the others. */
+function formatRatio (name, figures) {
+  if (name === FLOOR) return `${formatValue(name, figures)} µs`
+  return (figures.get(name) / figures.get(FLOOR)).toFixed(2)
+}
+
+function formatValue (name, figures) {
+  return formatFigure(figures.get(name))
 }
 
 module.exports = { formatPage }

@@ -86,6 +86,4 @@ function alignColumns (lines) {
   )
 }
 
-module.exports = {
-  formatFigure, formatMarkdown, formatRatio, formatShare, formatTable, roundFigure
-}
+module.exports = { formatFigure, formatMarkdown, formatRatio, formatShare, formatTable }
