@@ -75,6 +75,16 @@ module.exports = {
       reason: 'its way of counting made the count depend on the speed of the machine'
     }
   },
+  'test/telemetry/stats.test.ts': {
+    'counts timeouts by kind, and dropped infos': {
+      releases: ['0.2.0', '0.3.0'],
+      reason: 'its close frame races a timeout of 20 ms'
+    },
+    'counts timeouts by kind': {
+      releases: ['0.7.0'],
+      reason: 'its close frame races a timeout of 500 ms'
+    }
+  },
   'test/testing/connect.test.ts': {
     'a wait that times out rejects with the transcript and the stack': {
       releases: ['0.7.0'],
