@@ -30,6 +30,17 @@ export async function retainedBy (action: () => unknown): Promise<number> {
 }
 
 /**
+ * Stops V8 from compiling hot functions and discarding unused ones, for the rest of the process.
+ * Either changes the heap by 100 kB or more at a time that depends on the machine's load. Call it
+ * at the top of a file whose limits are tighter than that.
+ */
+export function disableJit (): void {
+  for (const flag of ['--no-opt', '--no-maglev', '--no-sparkplug', '--no-flush-bytecode']) {
+    setFlagsFromString(flag)
+  }
+}
+
+/**
  * Uses up Node's current buffer pool, as the short-lived buffers of a busy application do. Call it
  * between messages: each retained view of the pool then keeps a whole pool alive.
  */

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import t, { type Test } from 'tap'
 import { WebSocket } from 'ws'
 import { typed } from '../../src/index.ts'
-import { retainedBy } from '../helpers/memory.ts'
+import { disableJit, retainedBy } from '../helpers/memory.ts'
 import { procedure, start } from '../procedures/server.ts'
 
 const WARM_UP_ROUNDS = 2
@@ -13,6 +13,8 @@ const JOINS_PER_CLIENT = 5
 const CLIENTS_PER_ROOM = 10
 
 type BuildJoin = (room: string) => object
+
+disableJit()
 
 /** Returns the heap per join of a plain topic, with what its connection and its room need. */
 async function measureJoins (t: Test, buildJoin: BuildJoin): Promise<number> {
@@ -39,8 +41,8 @@ async function measureJoins (t: Test, buildJoin: BuildJoin): Promise<number> {
     return socket
   }))
 
-  // The first rounds compile code, and free the previous test's garbage. Late compilation adds to
-  // some of the others, whereas the cost of a join is in all of them.
+  // The first rounds load code, and free the previous test's garbage. A hash table that doubles
+  // adds to some of the others, whereas the cost of a join is in all of them.
   let bytes = Infinity
   for (let round = 0; round < ROUNDS; round++) {
     const sockets = await connectAll()
