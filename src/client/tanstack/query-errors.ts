@@ -5,12 +5,15 @@ const TEMPORARY_STATUS_CODES: readonly number[] = [429]
 /** The same for other APIs. Their 401 ends when the application has renewed its token. */
 const TEMPORARY_HTTP_STATUSES: readonly number[] = [401, 408, 429]
 
-/** True if the last fetch has failed, and another one may succeed without any change. */
-export function hasTemporaryError (query: CachedQuery): boolean {
-  return query.state.status === 'error' && !isRejected(query)
+/**
+ * True if the last fetch has failed, and an outage may be the cause. That includes any status of
+ * another API, because a proxy can answer with 403 or 404 while that API is down.
+ */
+export function hasTemporaryError ({ state: { status, error } }: CachedQuery): boolean {
+  return status === 'error' && !isFinal(error?.statusCode ?? NaN, TEMPORARY_STATUS_CODES)
 }
 
-/** True if the query's error is a final answer, which only the next change can replace. */
+/** True if the query's error is a final answer, which is not retried with backoff. */
 export function isRejected ({ state: { error } }: CachedQuery): boolean {
   const statusCode = error?.statusCode
   if (statusCode !== undefined && statusCode !== null) {

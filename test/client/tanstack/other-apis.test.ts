@@ -2,7 +2,7 @@ import t, { type Test } from 'tap'
 import { until } from '../../helpers/until.ts'
 import { setUp, TANSTACK_VERSIONS } from './helpers.ts'
 
-const FINAL = [
+const FINAL_STATUS = [
   { status: 400 },
   { status: 403 },
   { status: 404 },
@@ -10,7 +10,10 @@ const FINAL = [
   { response: { status: 404 } },
   { status: 410, response: { status: 410 } },
   { status: 'NOT_FOUND', response: { status: 404 } },
-  { statusCode: null, status: 404 },
+  { statusCode: null, status: 404 }
+]
+
+const FINAL_STATUS_CODE = [
   { statusCode: 401 },
   { statusCode: 408 },
   { statusCode: 401, status: 401 },
@@ -36,7 +39,7 @@ for (const [version, tanstack] of TANSTACK_VERSIONS) {
   async function showQueries (t: Test, failingCall: number, isKept: boolean) {
     const page = await setUp(t, tanstack, { isKept })
     await page.joined()
-    const queries = [...FINAL, ...TEMPORARY].map((fields, index) => {
+    const queries = [...FINAL_STATUS_CODE, ...FINAL_STATUS, ...TEMPORARY].map((fields, index) => {
       const query = { fields, calls: 0 }
       page.show({
         queryKey: ['other', index],
@@ -50,10 +53,10 @@ for (const [version, tanstack] of TANSTACK_VERSIONS) {
     })
     await page.settle()
 
-    /** Waits for the retries that are expected, and returns the errors that were retried. */
-    async function findRetried (): Promise<object[]> {
+    /** Waits for this number of retries, and returns the errors that were retried. */
+    async function findRetried (count: number): Promise<object[]> {
       const retried = () => queries.filter(({ calls }) => calls > failingCall)
-      await until(() => retried().length >= TEMPORARY.length)
+      await until(() => retried().length >= count)
       await page.settle()
       return retried().map(({ fields }) => fields)
     }
@@ -63,13 +66,14 @@ for (const [version, tanstack] of TANSTACK_VERSIONS) {
   void t.test(`${version}: retries a refetch unless the error's status is final`, async (t) => {
     const page = await showQueries(t, 2, false)
     await page.store.broadcast(page.app, { refetch: [{ path: 'other' }] })
-    t.strictSame(await page.findRetried(), TEMPORARY)
+    t.strictSame(await page.findRetried(TEMPORARY.length), TEMPORARY)
   })
 
-  void t.test(`${version}: with history, a reconnect retries the same errors`, async (t) => {
+  void t.test(`${version}: with history, a reconnect skips only a final statusCode`, async (t) => {
     const page = await showQueries(t, 1, true)
+    const expected = [...FINAL_STATUS, ...TEMPORARY]
     page.cut()
-    t.strictSame(await page.findRetried(), TEMPORARY)
+    t.strictSame(await page.findRetried(expected.length), expected)
     t.strictSame(page.joins, [false, true])
   })
 
