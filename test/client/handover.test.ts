@@ -112,3 +112,15 @@ void t.test('each client has a token of its own, and none without the option', a
   t.match(urls, [/^\/\?websock-handover=\d+$/, /^\/\?a=1&websock-handover=\d+$/, /^\/\?a=1$/])
   t.not(urls[0]?.split('=').at(-1), urls[1]?.split('=').at(-1))
 })
+
+void t.test("an app's own setting with the name `handover` adds no token", async (t) => {
+  const urls: string[] = []
+  const { url } = await startRoute(t, {
+    init ({ request }) { urls.push(request.url) }
+  })
+  const settings: object = { handover: { agent: 'ann' } }
+  const client = connect(url('/'), { ...settings, WebSocket })
+  t.teardown(() => client.close())
+  await until(() => urls.length === 1)
+  t.strictSame(urls, ['/'])
+})
