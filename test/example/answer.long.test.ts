@@ -11,6 +11,12 @@ import { loadPlugin, startPlugin } from './helpers.ts'
 type Confirm = (text: string) => Promise<boolean>
 type Model = (prompt: string, signal: AbortSignal, confirm: Confirm) => AsyncIterable<string>
 
+/**
+ * How far the model may run ahead of the test. Without a limit, a slow browser would get ever
+ * longer replays, until the text outgrew the history.
+ */
+const MAX_WORDS_AHEAD = 50
+
 function start (t: Teardown, model: Model): Promise<TestServer> {
   const folder = join(__dirname, '../../example/pages')
   return startPlugin(t, 'answer/answer', {
@@ -83,11 +89,14 @@ void t.test('the page has the whole text after reloads, disconnects and reopenin
   const faults = new AbortController()
   const written: string[] = []
   const asked: string[] = []
+  let maxWords = 0
   const server = await start(t, async function * (prompt) {
     asked.push(prompt)
     while (!faults.signal.aborted) {
-      written.push(`${written.length} `)
-      yield written.at(-1) ?? ''
+      if (written.length < maxWords) {
+        written.push(`${written.length} `)
+        yield written.at(-1) ?? ''
+      }
       await later(20)
     }
   })
@@ -102,7 +111,8 @@ void t.test('the page has the whole text after reloads, disconnects and reopenin
     async () => { proxy.cut() },
     async () => {
       proxy.disconnect()
-      await page.waitForSelector('#state[data-state=waiting]')
+      // The state `waiting` can be too short to see, but its label stays until the reconnect.
+      await page.waitForSelector('#state >> text=offline')
       proxy.reconnect()
     },
     async () => {
@@ -113,8 +123,10 @@ void t.test('the page has the whole text after reloads, disconnects and reopenin
     }
   ]
   for (let fault = 0; fault < 20; fault++) {
-    const seen = written.length + random(30)
+    maxWords = written.length + MAX_WORDS_AHEAD
+    const seen = written.length + 1 + random(30)
     if (random(3) > 0) await page.waitForSelector(`#text >> text=/ ${seen} /`)
+    maxWords = written.length + MAX_WORDS_AHEAD
     await pick(random, actions)()
     // Skips the client's backoff, which grows with each disconnect.
     await page.evaluate("dispatchEvent(new Event('online'))")

@@ -69,7 +69,7 @@ void t.test('the chat in Firefox shows each message once', options, async (t) =>
   await ann.submit('#text', 'one')
   await bob.shows(t, MESSAGES, ['one'])
   network.disconnect()
-  await bob.find('#state[data-state=waiting]')
+  await bob.find('#state:not([data-state=open])')
   await ann.submit('#text', 'two')
   await ann.shows(t, MESSAGES, ['one', 'two'])
   await bob.submit('#text', 'three')

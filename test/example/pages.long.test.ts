@@ -15,6 +15,11 @@ async function untilState (page: Page, name: string): Promise<void> {
   await page.waitForSelector(`#state[data-state="${name}"]`)
 }
 
+/** The state `waiting` can be too short to see, but its label stays until the reconnect. */
+async function untilOffline (page: Page): Promise<void> {
+  await page.waitForSelector('#state >> text=offline')
+}
+
 async function say (page: Page, ...said: string[]): Promise<void> {
   for (const text of said) {
     await page.fill('#text', text)
@@ -98,7 +103,7 @@ void t.test('the timer page shows responses and alerts, also after a server rest
   await ask(1)
   t.strictSame(problems, [])
   await server.stop()
-  await untilState(page, 'waiting')
+  await untilOffline(page)
   server = await startExample(t, server.port)
   await ask(2)
 })
@@ -183,7 +188,7 @@ void t.test('the chat page delivers each message once across disconnects and rel
   await page.reload()
   await shows(t, page, '1')
   proxy.disconnect()
-  await untilState(page, 'waiting')
+  await untilOffline(page)
   await say(page, '2', '3')
   t.strictSame(await textsOf(page, '#waiting'), ['2', '3'], 'there is no network')
   proxy.reconnect()
