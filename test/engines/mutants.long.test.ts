@@ -153,8 +153,8 @@ const OVER_NATS: Mutants = {
   ]
 }
 
-t.jobs = 3
-
+// One group at a time: the cases in memory can block the process for seconds, which would count
+// towards the 10 s in which an engine must detect a frozen broker.
 testMutants('a memory network', false, IN_MEMORY, async () => {
   const network = new MemoryNetwork()
   return {
