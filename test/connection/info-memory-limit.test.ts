@@ -83,13 +83,15 @@ void t.test('closes a slow reader whose handler waits in ws.drained()', async (t
 })
 
 void t.test('the memory retained for a slow reader stays near the limit', async (t) => {
-  const { publish } = await connectSlowReader(t)
+  const { seen, publish } = await connectSlowReader(t)
   const before = await usedMemory()
-  for (let round = 0; round < 5; round++) {
-    await publish(30, createImage)
-    const retained = await usedMemory() - before
-    t.ok(retained < 6 * MIB, `${retained} bytes are retained`)
+  let peak = 0
+  for (let round = 0; round < 15 && seen.reasons.length === 0; round++) {
+    await publish(10, createImage)
+    peak = Math.max(peak, await usedMemory() - before)
   }
+  t.match(seen.reasons, [{ code: 1013 }], 'the limit was reached')
+  t.ok(peak < 6 * MIB, `at most ${peak} bytes were retained`)
 })
 
 void t.test('a slow download succeeds, and infos that arrive meanwhile are handled', async (t) => {

@@ -38,6 +38,23 @@ void t.test('revoke ends a join synchronously, while its connection is busy', as
   finish()
 })
 
+void t.test('revoke does not stop the messages that a connection has queued', async (t) => {
+  const { opened, open: finish } = gate()
+  let writes = 0
+  const { peer, websock } = await startRooms(t, {
+    others: { async write () { writes++; await opened } }
+  })
+  await open(peer, 'a')
+  peer.send({ event: 'write' })
+  peer.send({ event: 'write' })
+  await until(() => writes === 1)
+  await websock.revoke('a')
+  t.strictSame(await peer.next(), { $ended: 'a', error: REVOKED })
+  finish()
+  t.strictSame(await peer.rest(), [])
+  t.equal(writes, 2)
+})
+
 void t.test('revoke ends a plain subscription, and leaves listeners subscribed', async (t) => {
   const { peer, websock } = await startRooms(t, {
     handler: { init: (_args, ws) => { ws.subscribe('a') } }
