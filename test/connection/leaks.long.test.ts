@@ -170,7 +170,9 @@ t.setTimeout(TIMEOUT_MS + 10_000)
 const TITLE = `${ROUNDS} times ${CONNECTIONS} connections leak nothing, however they close`
 
 void t.test(TITLE, { timeout: TIMEOUT_MS }, async (t) => {
-  const server = await startServerProcess(t, 'churn-server.js', ['--expose-gc'])
+  // The server counts its objects with `v8.queryObjects`, which is experimental.
+  const flags = ['--expose-gc', '--disable-warning=ExperimentalWarning']
+  const server = await startServerProcess(t, 'churn-server.js', flags)
   const alive = new Set<RawClient>()
   t.teardown(() => { for (const { socket } of alive) socket.destroy() })
   const scenarios = Object.entries(SCENARIOS)

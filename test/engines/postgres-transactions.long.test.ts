@@ -1,4 +1,3 @@
-import { once } from 'node:events'
 import { types, type Pool } from 'pg'
 import t, { type Test } from 'tap'
 import { encodeBroadcast, postgresSchema } from '../../src/engines/postgres-engine.ts'
@@ -7,6 +6,7 @@ import { skipWithout } from '../helpers/browser.ts'
 import { readNumbers, join, keep, room, type RoomMessage } from '../helpers/kept-rooms.ts'
 import { begin, broadcastInSql, startPostgresRooms } from '../helpers/postgres-rooms.ts'
 import { createDatabase, startPostgres } from '../helpers/postgres.ts'
+import { watchProcess } from '../helpers/until.ts'
 
 const MAX_MESSAGE_BYTES = 1024 * 1024 - 120
 const MAX_DEPTH = 2_000
@@ -91,11 +91,11 @@ void t.test('broadcasts in transactions', { skip: skipWithout('postgres') }, asy
 
   await t.test('treats an empty id as no id, and warns about it in JavaScript', async (t) => {
     const { pool, client } = await setUp(t)
-    const warned = once(process, 'warning')
+    const warnings = watchProcess(t, 'warning')
     for (const n of [1, 2]) await sayInPlainSql(pool, { event: 'said', n }, '')
     for (const n of [3, 4]) await broadcastInSql(pool, n, { id: '' })
     t.strictSame(await readNumbers(client, 4), [1, 2, 3, 4])
-    t.match(await warned, [{ message: /null or empty, so it is not deduplicated/ }])
+    t.match(warnings, [{ message: /null or empty, so it is not deduplicated/ }])
   })
 
   await t.test('carries topic names and messages that look like SQL as data', async (t) => {

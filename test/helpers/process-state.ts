@@ -21,6 +21,8 @@ const SHARED: Readonly<Record<string, object>> = {
 }
 /** Libraries such as Zod, Vue and ArkType define these globals for themselves when they load. */
 const OF_A_LIBRARY = /^(__|\$)/
+/** Reading one of these prints a warning. */
+const DEPRECATED = ['node:crypto.fips']
 /** A listener for one of these could hide an error. */
 const EVENTS = ['uncaughtException', 'unhandledRejection', 'warning']
 /** How long sockets and timers may keep the process alive after a file's last test. */
@@ -48,7 +50,9 @@ function readGlobals (): Map<string, unknown> {
   const values = new Map<string, unknown>()
   for (const [name, object] of Object.entries(SHARED)) {
     for (const key of Object.getOwnPropertyNames(object)) {
-      if (!OF_A_LIBRARY.test(key)) values.set(`${name}.${key}`, Reflect.get(object, key))
+      const path = `${name}.${key}`
+      if (OF_A_LIBRARY.test(key) || DEPRECATED.includes(path)) continue
+      values.set(path, Reflect.get(object, key))
     }
   }
   for (const event of EVENTS) values.set(`a listener for ${event}`, process.listenerCount(event))
