@@ -87,6 +87,7 @@ void t.test('the page has the whole text after reloads, disconnects and reopenin
   skip: skipWithout('chromium')
 }, async (t) => {
   const faults = new AbortController()
+  t.teardown(() => faults.abort())
   const written: string[] = []
   const asked: string[] = []
   let maxWords = 0
