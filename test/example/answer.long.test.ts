@@ -11,10 +11,7 @@ import { loadPlugin, startPlugin } from './helpers.ts'
 type Confirm = (text: string) => Promise<boolean>
 type Model = (prompt: string, signal: AbortSignal, confirm: Confirm) => AsyncIterable<string>
 
-/**
- * How far the model may run ahead of the test. Without a limit, a slow browser would get ever
- * longer replays, until the text outgrew the history.
- */
+/** How far the model may run ahead of the test. Without a limit, a slow page never catches up. */
 const MAX_WORDS_AHEAD = 50
 
 function start (t: Teardown, model: Model): Promise<TestServer> {
