@@ -84,9 +84,10 @@ export function redisHarness (
 
 export function runConformance (
   t: { test: (name: string, options: object, run: () => Promise<void>) => unknown },
-  harness: EngineHarness
+  harness: EngineHarness,
+  cases = engineConformance
 ): void {
-  for (const { name, run, ...needs } of engineConformance) {
+  for (const { name, run, ...needs } of cases) {
     void t.test(name, { skip: skipReason(needs, harness) }, () => run(harness))
   }
 }
