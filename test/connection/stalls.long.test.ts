@@ -4,7 +4,6 @@ import t from 'tap'
 import { EventLoop } from '../../src/server/event-loop.ts'
 import { ProgressTimeout } from '../../src/server/transport/progress.ts'
 import { connect } from '../helpers/client.ts'
-import { measurePauses } from '../helpers/pauses.ts'
 import { openRaw, text } from '../helpers/raw.ts'
 import { echo, startRoute, startServer, type Handler } from '../helpers/server.ts'
 
@@ -23,9 +22,8 @@ void t.test('the burst after an event loop stall is within the rate limit', asyn
     raw.write(Buffer.concat(Array.from({ length: 35 }, () => text('x'))))
     blockEventLoop()
     const from = performance.now()
-    const pausedMs = measurePauses(t)
     await raw.until((client) => client.frames().length === 35)
-    t.ok(performance.now() - from < 700 + pausedMs(), 'they are not delayed')
+    t.ok(performance.now() - from < 700, 'they are not delayed')
     raw.write(Buffer.concat(Array.from({ length: 60 }, () => text('x'))))
     if (over === 'close') {
       await raw.until((client) => client.frames().some(({ opcode }) => opcode === 8))
