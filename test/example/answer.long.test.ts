@@ -124,6 +124,7 @@ void t.test('the page has the whole text after reloads, disconnects and reopenin
     maxWords = written.length + MAX_WORDS_AHEAD
     const seen = written.length + 1 + random(30)
     if (random(3) > 0) await page.waitForSelector(`#text >> text=/ ${seen} /`)
+    // The wait may have used up the limit, and the model must write during the fault.
     maxWords = written.length + MAX_WORDS_AHEAD
     await pick(random, actions)()
     // Skips the client's backoff, which grows with each disconnect.
