@@ -8,6 +8,7 @@ import { rooms } from './chat/rooms.ts'
 import { hasHistory, openEngine } from './engine.ts'
 import { firstSignal } from './first-signal.ts'
 import { pages } from './pages.ts'
+import { closeUnusedSocketsAtShutdown } from './unused-sockets.ts'
 
 // Runs one chat on two processes with a port each: `npm run two-nodes`. REDIS_URL, NATS_URL or
 // POSTGRES_URL connects them through a broker.
@@ -15,6 +16,7 @@ import { pages } from './pages.ts'
 /** Starts a node: the same chat as in a single process, with an engine. */
 async function startNode (port: number): Promise<void> {
   const app = Fastify({ logger: { level: 'warn' }, routerOptions: { maxParamLength: 128 } })
+  closeUnusedSocketsAtShutdown(app)
   const engine = await openEngine(app, { ...process.env, PORT: '0' }, 2)
   await app.register(websock, {
     ...(engine === undefined ? {} : { engine }),
