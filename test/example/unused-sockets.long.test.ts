@@ -3,6 +3,7 @@ import { connect, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import t, { type Test } from 'tap'
+import { WebSocket } from 'ws'
 import { startExample, startProgram, type ExampleServer } from '../helpers/example.ts'
 
 const DIST = join(__dirname, '../../example/dist')
@@ -45,3 +46,18 @@ for (const [name, start] of Object.entries(programs)) {
     t.equal(await exit, 0)
   })
 }
+
+void t.test('an unused socket stays open during the drain', { timeout: 120_000 }, async (t) => {
+  const server = await startExample(t)
+  const unused = await openSocket(t, server)
+  const client = new WebSocket(server.ws('/ws/echo'))
+  t.teardown(() => client.terminate())
+  await once(client, 'open')
+  // The drain waits for this client's close frame until it times out.
+  client.pause()
+
+  const exit = server.stop()
+  t.equal(await text(unused), '')
+  await t.rejects(openSocket(t, server), { code: 'ECONNREFUSED' }, 'it has stopped listening')
+  t.equal(await exit, 0)
+})
