@@ -180,6 +180,7 @@ void t.test('renders no text as markup', { skip, timeout: 120_000 }, async (t) =
   }
   await page.goto(http('/docs'))
   await page.click('.card')
+  await page.waitForSelector('.message > summary')
   for (const message of await page.locator('.message > summary').all()) await message.click()
   await page.click('text=Try it')
   await connectConsole(page)

@@ -5,7 +5,7 @@ import { mkdir, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import t from 'tap'
-import { startRedis } from '../helpers/brokers.ts'
+import { findFreePort, startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { startProgram } from '../helpers/example.ts'
 import type { Teardown } from '../helpers/server.ts'
@@ -164,9 +164,9 @@ async function startStep (t: Teardown, step: number) {
 }
 
 /** Starts a server on a free port, with these variables instead of those in its command. */
-function startNode (t: Teardown, command: string, variables: NodeJS.ProcessEnv = {}) {
+async function startNode (t: Teardown, command: string, variables: NodeJS.ProcessEnv = {}) {
   const words = command.split(' ').filter((word) => !word.includes('='))
-  return startProgram(t, words, cwd, env({ PORT: '0', ...variables }))
+  return startProgram(t, words, cwd, env({ PORT: String(await findFreePort()), ...variables }))
 }
 
 /** Starts the terminal client. `prints` waits for the next line that contains a string. */

@@ -72,7 +72,8 @@ void t.test('each page reports a dead network within seconds', { skip }, async (
   ] as const) {
     const { page } = await openPage(t, at + path)
     if (path === '/answer') {
-      await page.fill('#prompt', 'Is it there?')
+      // The model waits for a confirmation, so the connection stays open.
+      await page.fill('#prompt', 'Delete the unused files')
       await page.press('#prompt', 'Enter')
     }
     await untilState(page, 'open')
@@ -88,8 +89,9 @@ void t.test('each page reports a dead network within seconds', { skip }, async (
 void t.test('the timer page shows responses and alerts, also after a server restart', {
   skip
 }, async (t) => {
-  let server = await startExample(t)
-  const url = server.http('/connection-timer?name=b%2F%C3%A9&everyMs=300')
+  const server = await startExample(t)
+  const proxy = await startProxy(t, server.port)
+  const url = `http://127.0.0.1:${proxy.port}/connection-timer?name=b%2F%C3%A9&everyMs=300`
   const { page, problems } = await openPage(t, url)
   t.equal(await page.inputValue('[name=name]'), 'b/é')
   const ask = async (count: number): Promise<void> => {
@@ -104,7 +106,7 @@ void t.test('the timer page shows responses and alerts, also after a server rest
   t.strictSame(problems, [])
   await server.stop()
   await untilOffline(page)
-  server = await startExample(t, server.port)
+  proxy.targetPort = (await startExample(t)).port
   await ask(2)
 })
 

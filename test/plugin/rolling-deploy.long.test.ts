@@ -124,6 +124,7 @@ void t.test(TITLE, { timeout: 120_000 }, async (t) => {
       await refused
       proxy.targetPort = next.port
     }
+    current.child.send('release')
     closeTimes.push(Math.round(await closed))
     t.equal(await current.exited, 0, 'the old process ends by itself')
     current = next

@@ -2,7 +2,7 @@
 // nodes. Each node has boards of its own, so there is one user, whose connection is on one of them.
 import t from 'tap'
 import { openAs } from '../example/kanban-tab.ts'
-import { startRedis } from '../helpers/brokers.ts'
+import { findFreePort, startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { startExample } from '../helpers/example.ts'
 import { until } from '../helpers/until.ts'
@@ -14,7 +14,8 @@ const DONE = '[data-column=done] .card-title'
 
 void t.test('the kanban board without WebSockets', { skip, timeout: 200_000 }, async (t) => {
   const variables = { REDIS_URL: `redis://127.0.0.1:${(await startRedis(t)).port}` }
-  const nodes = await Promise.all([0, 1].map(() => startExample(t, 0, variables)))
+  const startNode = async () => startExample(t, await findFreePort(), variables)
+  const nodes = await Promise.all([startNode(), startNode()])
   const ann = await openAs(t, await startNginx(t, nodes.map(({ port }) => port)), 'Ann')
   let polled = ''
   ann.page.on('response', (response) => {
