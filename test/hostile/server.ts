@@ -108,10 +108,13 @@ async function main (kind: ServerKind): Promise<void> {
   const start = process.memoryUsage()
   let load = growth(start, 0)
   let before = process.cpuUsage()
-  setInterval(() => {
+  // Not an interval: a collection can outlast it, and would then run in every event loop turn.
+  // Node accepts one connection per turn, so each peer of a crowd would wait for a collection.
+  const sampler = setTimeout(() => {
     const { user, system } = process.cpuUsage(before)
     load = max(load, growth(start, (user + system) / 1000))
     before = process.cpuUsage()
+    sampler.refresh()
   }, 50)
   process.on('message', async () => {
     const counts = await Promise.all(servers.map((server) => new Promise<number>((resolve) =>
