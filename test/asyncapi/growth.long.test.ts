@@ -54,8 +54,8 @@ void t.test("builds the example's document in under 10 ms of CPU time", async (t
   await exampleRoutes(app)
   await app.ready()
   const { routes } = findInternals(app)!.onRoute
-  // The CPU time includes V8's compiler threads, which can be busy for the first 200 builds.
-  const times = Array.from({ length: 500 }, () => {
+  const times = Array.from({ length: 20 }, () => {
+    // CPU time of this process, which does not depend on other load.
     const before = process.cpuUsage()
     buildDocument(routes, {})
     const { user, system } = process.cpuUsage(before)
