@@ -26,7 +26,7 @@ const FULL = {
   openConnections: 10_000,
   idleConnections: [8000, 16_000],
   receivers: [1000, 10_000],
-  // What differs for the `app` workloads, which must take less than eight minutes together.
+  // What differs for the `app` workloads.
   app: { launches: 3, warmUpCpuMs: 1200, warmMs: 20, sliceMs: 200, connections: 5000 },
   drops: { clients: 3000, connectedMs: 15_000, offlineMs: 2000, warmUpMs: 20_000, sliceMs: 45_000 }
 }

@@ -15,6 +15,7 @@ const WARM_UP_CONNECTIONS = 1000
  * a row's connections are open only during its own slice, for tables that would otherwise need too
  * many. With `isCpu` the value is the server's CPU time per message in µs, which other processes
  * affect less than throughput. `warmUpMs` overrides the length of the unmeasured first slice.
+ * A warm-up by CPU time also lasts for at least `warmUpOperations` operations.
  * `prepare(row)` runs when the connections of a row have opened.
  */
 function measureTable (options) {
@@ -35,7 +36,8 @@ function measureRows ({
   rounds = mode.rounds,
   isCpu = false,
   sliceMs = mode.sliceMs,
-  warmUpMs = Math.max(mode.firstSliceMs, sliceMs)
+  warmUpMs = Math.max(mode.firstSliceMs, sliceMs),
+  warmUpOperations = 0
 }) {
   return withServers(rows, async (serverOf) => {
     const open = async (row, count) => {
@@ -71,7 +73,10 @@ function measureRows ({
       // By CPU time, so that a busy machine does not leave the code of a server unoptimized.
       const server = await serverOf(row)
       const end = (await server.usage()).cpuMicroseconds + mode.warmUpCpuMs * 1000
-      while ((await server.usage()).cpuMicroseconds < end) await runSlice(row)
+      let operations = 0
+      while (operations < warmUpOperations || (await server.usage()).cpuMicroseconds < end) {
+        operations += (await runSlice(row)).total
+      }
     }
     const runAlone = async (row, count) => {
       await open(row, count)

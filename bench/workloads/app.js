@@ -7,6 +7,11 @@ const CONNECTIONS = 16
 const MEMBERS = 1000
 /** With one message per system call, code runs less often per second, and is optimized later. */
 const SLOW_WARM_UP = 1.5
+/**
+ * Every server has a spike of CPU time between 10,000 and 12,000 operations. With a warm-up by time
+ * alone, the slower servers would be measured inside it.
+ */
+const WARM_UP_OPERATIONS = 20_000
 
 const BARE_WS = { name: 'bare ws', server: 'app/ws', protocol: 'ws' }
 const BARE_WS_AGAIN = { ...BARE_WS, name: 'bare ws, again (A/A)', noise: true }
@@ -27,7 +32,10 @@ const CALL_ROWS = [BARE_WS, ZOD, TYPEBOX, TRPC, ORPC, SOCKET_IO]
 const LIST_ROWS = [BARE_WS, ZOD, TYPEBOX, TRPC_WITH_DATES, ORPC, SOCKET_IO, FASTIFY]
 const ROOM_ROWS = [BARE_WS, ZOD, TRPC, ORPC, SOCKET_IO]
 
-/** `load` is the argument of `measureScenario`, and `rooms` that of `watchRooms`. */
+/**
+ * `load` is the argument of `measureScenario`, and `rooms` that of `watchRooms`. An operation that
+ * `isLong` takes milliseconds, so it is warmed up by time alone.
+ */
 const TABLES = [
   {
     group: 'queries',
@@ -47,14 +55,16 @@ const TABLES = [
     title: 'List of 100 rows',
     rows: LIST_ROWS,
     load: { scenario: 'list', count: 100 },
-    connections: 4
+    connections: 4,
+    isLong: true
   },
   {
     group: 'lists',
     title: 'List of 1,000 rows',
     rows: [...LIST_ROWS, BARE_WS_AGAIN],
     load: { scenario: 'list', count: 1000 },
-    connections: 2
+    connections: 2,
+    isLong: true
   },
   { group: 'tokens', title: 'Token of a stream', rows: CALL_ROWS, load: { scenario: 'tokens' } },
   {
@@ -82,7 +92,7 @@ function ourRow (schemas) {
 }
 
 async function measureCpu ({ load, mode }, table) {
-  const { title, rows, connections = CONNECTIONS, rooms, warmUpFactor = 1 } = table
+  const { title, rows, connections = CONNECTIONS, rooms, warmUpFactor = 1, isLong = false } = table
   const { warmUpCpuMs } = mode.app
   return {
     name: `app: ${title}`,
@@ -95,6 +105,7 @@ async function measureCpu ({ load, mode }, table) {
       rows,
       connections,
       isCpu: true,
+      warmUpOperations: isLong ? 0 : WARM_UP_OPERATIONS,
       prepare: rooms && (({ name, protocol }) =>
         load.ask('watchRooms', { group: name, protocol, ...rooms })),
       ask: ({ protocol }) => ['scenario', { protocol, ...table.load }]
