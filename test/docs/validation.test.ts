@@ -15,7 +15,7 @@ const echo = (input: unknown): unknown => input
 
 /** Runs the guide's `compilers.ts`, and returns its exports. */
 function loadCompilers (): any {
-  const blocks = namedBlocksOf(readPage('docs/guides/validation.md'))
+  const blocks = namedBlocksOf(readPage('docs/guides/schema-libraries.md'))
   const source = blocks.find(({ name }) => name === 'compilers.ts')?.text ?? ''
   const { code } = transformSync(source, { loader: 'ts', format: 'cjs' })
   const module = { exports: {} }
