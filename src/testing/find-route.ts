@@ -2,6 +2,7 @@ import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { FastifyInstance } from 'fastify'
 import { parseAddress } from '../asyncapi/address.ts'
+import type { Connection } from '../server/connection/connection.ts'
 import { FST_WEBSOCK_UNEXPECTED } from '../server/errors.ts'
 import { findInternals } from '../server/plugin/plugin.ts'
 import type { MountedRoute } from '../server/plugin/route.ts'
@@ -74,12 +75,24 @@ export function buildUrl (pattern: string, params: object, query: object): strin
 
 /** Finds the route that has accepted a client's TCP connection. */
 export function findRouteOfClient (app: App, client: Duplex): MountedRoute | undefined {
-  const internals = findInternals(app)
-  const connection = [...internals?.registry.values() ?? []].findLast(({ options }) =>
+  const connection = [...findInternals(app)?.registry.values() ?? []].findLast(({ options }) =>
     (options.socket as Socket).remotePort === (client as Socket).localPort)
-  if (connection === undefined) return undefined
-  return internals?.onRoute.routes
+  return connection && findRouteOfConnection(app, connection)
+}
+
+export function findRouteOfConnection (app: App, connection: Connection): MountedRoute | undefined {
+  return findInternals(app)?.onRoute.routes
     .find(({ contexts }) => contexts?.(connection.options.subprotocol) === connection.route)
+}
+
+/**
+ * False if the router has chosen another route than the one with these options: one with a more
+ * specific URL, or the one that serves the requests which miss its constraints.
+ */
+export function isSameRoute (reached: MountedRoute | undefined, options: DrivableRoute): boolean {
+  if (reached?.declared.websocketHandler !== options.websocketHandler) return false
+  const { constraints } = options as { constraints?: object }
+  return constraints === undefined || reached.declared.constraints !== undefined
 }
 
 /** Without a `receive` schema, a handler gets `{ opcode, data }`, so that is what tests send. */
