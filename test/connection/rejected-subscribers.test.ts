@@ -1,0 +1,108 @@
+import t, { type Test } from 'tap'
+import { topic, typed } from '../../src/index.ts'
+import { connectAndSend } from '../helpers/client.ts'
+import { startUntyped, type UntypedRoute } from '../helpers/server.ts'
+import { turns } from '../helpers/until.ts'
+
+const history = topic('history', { keep: { messages: 10, ms: 60_000 } })
+const schema = { websocket: { receive: typed(), send: typed() } }
+
+/** Connects and sends one message. Resolves with what the client has received when it closes. */
+async function outcomeOf (t: Test, websocketHandler: UntypedRoute['websocketHandler']) {
+  const { url } = await startUntyped(t, {
+    schema, websocketHandler: { handleIn () {}, ...websocketHandler }
+  })
+  const client = await connectAndSend(t, url('/'), {})
+  const { code } = await client.closed
+  return { code, received: client.received.map((text) => JSON.parse(String(text))) }
+}
+
+/** Subscribes, and then takes so long that a member writes in the room meanwhile. */
+async function subscribeAndCheck (ws: any): Promise<void> {
+  ws.subscribe('room')
+  await ws.follow(history, { last: 10 })
+  ws.server.websock.broadcast('room', 'private')
+  await ws.server.websock.broadcast(history, { text: 'private, and kept' })
+  await turns()
+}
+
+const REJECTIONS: Record<string, [code: number, reject: (ws: any) => unknown]> = {
+  'a stop with its own code': [4403, (ws) => ws.stop('normal', [4403, 'not a member'])],
+  'a stop with an error': [1011, (ws) => ws.stop(new Error('not a member'))],
+  'ws.close': [4403, (ws) => ws.close(4403)],
+  'an exception': [1011, () => { throw new Error('not a member') }]
+}
+
+for (const callback of ['init', 'guard', 'handleIn']) {
+  for (const [name, [code, reject]] of Object.entries(REJECTIONS)) {
+    void t.test(`${name} in ${callback} drops the held broadcasts`, async (t) => {
+      const outcome = await outcomeOf(t, {
+        async [callback] (...args: unknown[]) {
+          await subscribeAndCheck(args.at(-1))
+          return reject(args.at(-1))
+        }
+      })
+      t.strictSame(outcome, { code, received: [] })
+    })
+  }
+}
+
+void t.test('a stop with code 1000 delivers the output of a job', async (t) => {
+  const outcome = await outcomeOf(t, {
+    async handleIn (_message, _state, ws) {
+      ws.subscribe('job')
+      await ws.server.websock.broadcast('job', 'done')
+      return ws.stop()
+    }
+  })
+  t.strictSame(outcome, { code: 1000, received: ['done'] })
+})
+
+void t.test('a synchronous callback delivers its own broadcast with any code', async (t) => {
+  const outcome = await outcomeOf(t, {
+    handleIn (_message, _state, ws) {
+      ws.subscribe('game')
+      ws.server.websock.broadcast('game', 'game over')
+      return ws.stop('normal', [4000, 'over'])
+    }
+  })
+  t.strictSame(outcome, { code: 4000, received: ['game over'] })
+})
+
+void t.test('a synchronous callback after an async guard does so too', async (t) => {
+  const outcome = await outcomeOf(t, {
+    guard: () => turns(),
+    handleIn (_message, _state, ws) {
+      ws.subscribe('game')
+      ws.server.websock.broadcast('game', 'game over')
+      return ws.stop('normal', [4000, 'over'])
+    }
+  })
+  t.strictSame(outcome, { code: 4000, received: ['game over'] })
+})
+
+void t.test('a stop delivers the broadcasts of a topic that was subscribed before', async (t) => {
+  const outcome = await outcomeOf(t, {
+    init (_args, ws) { ws.subscribe('lobby') },
+    async handleIn (_message, _state, ws) {
+      ws.subscribe('lobby')
+      await subscribeAndCheck(ws)
+      ws.server.websock.broadcast('lobby', 'public')
+      return ws.stop('normal', [4403, 'not a member'])
+    }
+  })
+  t.strictSame(outcome, { code: 4403, received: ['public'] })
+})
+
+void t.test('a stop drops what the async guard of the same request has held', async (t) => {
+  const { url } = await startUntyped(t, {
+    schema: { websocket: { ...schema.websocket, replies: { enter: typed() } } },
+    websocketHandler: {
+      guard: (_message: unknown, _state: unknown, ws: unknown) => subscribeAndCheck(ws),
+      on: { event: { enter: (_message, _state, ws) => ws.stop('normal', [4403, '']) } }
+    }
+  })
+  const client = await connectAndSend(t, url('/'), { event: 'enter', ref: '1' })
+  t.equal((await client.closed).code, 4403)
+  t.strictSame(client.received, [])
+})
