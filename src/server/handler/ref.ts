@@ -66,7 +66,8 @@ export class Ref<in Info = unknown> {
   }
 
   /**
-   * Closes the connection, like its own `ws.close`.
+   * Closes the connection at the end of the tick. No further message of its client is handled,
+   * unless that client has already disconnected.
    *
    * @param code 1000–1003, 1007–1014 or 3000–4999. Default: 1000.
    * @param reason At most 123 bytes.
