@@ -1,0 +1,109 @@
+import cookie from '@fastify/cookie'
+import jwt from '@fastify/jwt'
+import session from '@fastify/session'
+import t from 'tap'
+import { connect, refused } from '../helpers/client.ts'
+import { connectRaw, handshake } from '../helpers/raw.ts'
+import { echo, startServer, type App } from '../helpers/server.ts'
+import { gate, turns, until } from '../helpers/until.ts'
+
+void t.test('a hook that sends an error without returning the reply rejects', async (t) => {
+  const later = (...args: any[]): void => { void turns().then(() => args.at(-1)()) }
+  let inits = 0
+  const { app, url } = await startServer(t, async (app) => {
+    await app.register(jwt, { secret: 'only for this test' })
+    await app.register(cookie)
+    await app.register(session, {
+      secret: 'x'.repeat(32),
+      cookie: { secure: false },
+      store: { get: later, set: later, destroy: later }
+    })
+    app.addHook('onRequest', async (request, reply) => {
+      try {
+        await request.jwtVerify()
+      } catch (error) {
+        reply.send(error)
+      }
+    })
+    app.get('/', { websocketHandler: { ...echo, init () { inits++ } } })
+  })
+  t.equal((await refused(url('/'))).status, 401)
+  t.equal(inits, 0)
+
+  const headers = { authorization: `Bearer ${app.jwt.sign({ sub: 'ann' })}` }
+  t.equal(await (await connect(t, url('/'), { headers })).ask('hello'), 'hello')
+})
+
+/** Runs each handler with a resource, as for a transaction. Returns how many are in use. */
+function lendToHandlers (app: App): () => number {
+  let inUse = 0
+  app.addHook('onRoute', (route) => {
+    const { handler } = route
+    route.handler = async function (request, reply) {
+      inUse++
+      try {
+        return await handler.call(this, request, reply)
+      } finally {
+        inUse--
+      }
+    }
+  })
+  return () => inUse
+}
+
+void t.test('a wrapper that awaits the handler finishes behind a slow onSend hook', async (t) => {
+  let inUse = (): number => NaN
+  const { url, logs } = await startServer(t, (app) => {
+    inUse = lendToHandlers(app)
+    app.get('/', { onSend: () => turns(), websocketHandler: echo })
+  })
+  t.equal(await (await connect(t, url('/'))).ask('hello'), 'hello')
+  t.equal(inUse(), 0)
+  t.strictSame(logs, [])
+})
+
+void t.test('that wrapper also finishes if the client leaves during the hook', async (t) => {
+  let inUse = (): number => NaN
+  const hook = gate()
+  const { app, port } = await startServer(t, (app) => {
+    inUse = lendToHandlers(app)
+    app.get('/', { onSend: () => hook.opened, websocketHandler: echo })
+  })
+  const client = (await connectRaw(t, port)).write(handshake('/'))
+  await until(() => inUse() === 1)
+  client.socket.resetAndDestroy()
+  await until(() => app.websock.stats().upgradesPending === 0)
+  hook.open()
+  await until(() => inUse() === 0)
+  t.equal(app.websock.connections.size, 0)
+})
+
+void t.test('a wrapper recognizes the reply that the handler returns', async (t) => {
+  const { url, logs } = await startServer(t, (app) => {
+    app.addHook('onRoute', (route) => {
+      const { handler } = route
+      route.handler = function (request, reply) {
+        const result = handler.call(this, request, reply)
+        return result === reply ? reply : Promise.resolve(result).then((data) => ({ data }))
+      }
+    })
+    app.get('/', { onSend: () => turns(), websocketHandler: echo })
+  })
+  t.equal(await (await connect(t, url('/'))).ask('hello'), 'hello')
+  t.strictSame(logs, [])
+})
+
+void t.test('a hook may wrap reply.send with a function that returns nothing', async (t) => {
+  const { url, logs } = await startServer(t, (app) => {
+    app.addHook('onRequest', async (_request, reply) => {
+      const { send } = reply
+      reply.send = function (this: unknown, payload: unknown) { send.call(this, payload) } as never
+    })
+    app.get('/fast', { websocketHandler: echo })
+    app.get('/slow', { onSend: () => turns(), websocketHandler: echo })
+  })
+  for (const path of ['/fast', '/slow']) {
+    t.equal(await (await connect(t, url(path))).ask('hello'), 'hello', path)
+  }
+  t.strictSame(logs, [])
+})
