@@ -24,6 +24,12 @@ module.exports = {
       reason: 'sending a Buffer threw, which crashed programs for 0.3.0'
     }
   },
+  'test/client/pacing.test.ts': {
+    'lets one queued message leave for each new one, in order': {
+      releases: ['0.5.0', '0.6.0', '0.7.0', '1.0.0'],
+      reason: 'a client that kept sending stayed behind by its backlog for good, or lost messages'
+    }
+  },
   'test/engines/local.test.ts': {
     'a folder that is open to others is refused until it is closed to them': {
       releases: ['0.3.0'],
