@@ -18,6 +18,9 @@ const PROXY_HEADER = new RegExp([
   '^(cf-visitor|front-end-https)$'
 ].join('|'))
 
+/** The preflights that `guardPreflight` has left to the app. */
+const guarded = new WeakSet<IncomingMessage>()
+
 /** True for the request with which a browser asks what a page of another origin may send. */
 export function isPreflight ({ method, headers }: IncomingMessage): boolean {
   return method === 'OPTIONS' && headers['access-control-request-method'] !== undefined
@@ -37,14 +40,20 @@ export function asPollingRequest (preflight: IncomingMessage): IncomingMessage {
  *
  * The requested method does not matter, because a browser reuses the permission for a POST.
  */
-export function guardPreflight ({ headers }: IncomingMessage, response: ServerResponse): boolean {
-  if (admitsProxyHeader(headers['access-control-request-headers'])) {
+export function guardPreflight (request: IncomingMessage, response: ServerResponse): boolean {
+  if (admitsProxyHeader(request.headers['access-control-request-headers'])) {
     response.writeHead(FORBIDDEN, { 'content-type': 'text/plain', 'cache-control': 'no-store' })
     response.end('On a route with longPolling, a page may not set the headers of a proxy')
     return true
   }
   preventBroadCaching(response)
+  guarded.add(request)
   return false
+}
+
+/** True for a preflight for a route with `longPolling`, once it has reached the app. */
+export function isPollingPreflight (request: IncomingMessage): boolean {
+  return guarded.has(request)
 }
 
 /** Checks a list of header names. */
