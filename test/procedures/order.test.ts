@@ -238,5 +238,6 @@ void t.test('above maxBufferedBytes of held messages, only the waiting join fail
   const frames = (await peer.rest()).map((frame) => frame.slice(0, 9)).sort()
   t.strictSame(frames, ['2 503', ...Array(4).fill('broadcast')])
   proceed.open()
-  t.strictSame([await peer.rest(), messagesOf(logs)], [[], []])
+  t.strictSame(await peer.rest(), [])
+  t.strictSame(logs.map(({ level, topic }) => [level, topic]), [[40, 'room']])
 })

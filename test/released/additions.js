@@ -38,7 +38,8 @@ const NEW_LOG_MESSAGES = {
     /a schema of messages has an async refinement or transform/,
     /a shutdown has dropped received messages/,
     /publications are lost: too many wait for the broker/
-  ]
+  ],
+  '1.0.1': [/more than `maxBufferedBytes` of broadcasts have waited for the result/]
 }
 
 function having (...names) {

@@ -10,6 +10,8 @@ const MIN_BYTES_PER_MESSAGE = 64
 
 const SENDS_TOO_MUCH = 'a join has sent more than `maxBufferedBytes` before its result, and may ' +
   'rejoin without end: return earlier data in the result, or raise the option'
+const TOO_MANY_BROADCASTS = 'more than `maxBufferedBytes` of broadcasts have waited for the result ' +
+  'of a join, which may rejoin without end: load the result faster, or raise the option'
 
 /** The topic of a broadcast, or the join of `call.send`. */
 export type Recipient = string | CallScope
@@ -34,7 +36,7 @@ export class BufferedMessages {
   readonly #subscriptions: Subscriptions
   readonly #total: BufferedBytes
   /** The joins whose handler has started, and that have no reply yet. */
-  readonly #joining = new Set<Scope>()
+  readonly #joining = new Set<CallScope>()
   /** The joins whose clean end waits for their reply, or for buffered messages. */
   readonly #finishing = new Set<Scope>()
   #buffered: Buffered[] = []
@@ -49,7 +51,7 @@ export class BufferedMessages {
   /** True if no join is waiting for its reply. Nothing is buffered then. */
   get isIdle (): boolean { return this.#joining.size === 0 }
 
-  awaitReply (join: Scope): void { this.#joining.add(join) }
+  awaitReply (join: CallScope): void { this.#joining.add(join) }
 
   /** Buffers a message. Returns false if the caller must send it now. */
   buffer (message: PreparedMessage, to: Recipient): boolean {
@@ -62,7 +64,7 @@ export class BufferedMessages {
   }
 
   /** Returns true if the clean end of a join must wait. Its `finish` is then called again. */
-  delaysEnd (join: Scope): boolean {
+  delaysEnd (join: CallScope): boolean {
     const mustWait =
       this.#joining.has(join) || this.#buffered.some(({ to }) => this.#isFor(join, to))
     if (mustWait) this.#finishing.add(join)
@@ -70,7 +72,7 @@ export class BufferedMessages {
   }
 
   /** Sends or discards what waited for a join, because that has got its reply or has ended. */
-  release (join: Scope): void {
+  release (join: CallScope): void {
     this.#joining.delete(join)
     const all = this.#buffered
     this.#buffered = []
@@ -90,7 +92,7 @@ export class BufferedMessages {
    * A join that is ending has lost its topics, and runs application code before `release`. It
    * blocks everything meanwhile, so that what this code sends cannot overtake the buffer.
    */
-  #blockersOf (to: Recipient): Scope[] {
+  #blockersOf (to: Recipient): CallScope[] {
     return [...this.#joining].filter((join) => join.hasEnded || this.#isFor(join, to))
   }
 
@@ -100,8 +102,8 @@ export class BufferedMessages {
 
   /** Deferred, because ending a call runs abort listeners, which pub/sub must not call. */
   #overflow (to: Recipient): void {
-    // Unlike a burst of broadcasts, the join's own messages recur in every attempt.
     if (typeof to !== 'string') to.logThrottled('warn', {}, SENDS_TOO_MUCH)
+    else this.#blockersOf(to)[0]?.logThrottled('warn', { topic: to }, TOO_MANY_BROADCASTS)
     if (this.#isOverflowPending) return
     this.#isOverflowPending = true
     queueMicrotask(() => {
