@@ -123,6 +123,7 @@ void t.test('each documented log message is listed once and exists in src/', asy
     .filter((name) => String(name).endsWith('.ts'))
     .map((name) => readPage(join('src', String(name))).replace(/' \+\n\s*['`]/g, ''))
     .join('\n')
+    .replaceAll('\\`', '`')
   const rows = readPage('docs/reference/log-messages.md')
     .matchAll(/^\| (.+?) \| (?:debug|info|warn|error)\b/gm)
   const lines = [...rows].map(([, message = '']) => message)
