@@ -1,0 +1,83 @@
+import { fork } from 'node:child_process'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { buildSync } from 'esbuild'
+import { readPage, RECIPES, ROOT } from '../docs/pages.ts'
+import type { Fault } from '../fixtures/production-routes.ts'
+import { killAtExit, ServerProcess } from '../helpers/server-process.ts'
+import type { LogLine, Teardown } from '../helpers/server.ts'
+
+const FIXTURES = join(__dirname, '../fixtures')
+const SLEEP_IMPORT = "import { setTimeout as sleep } from 'node:timers/promises'"
+/** These imports hide the globals of the same names. */
+const FAKE_CLOCK = `
+  import { performance, setTimeout } from './production-clock.ts'
+  const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms))`
+const ADD_ROUTES = "await require('./production-routes.ts').addRoutes(app)"
+
+export interface Settings {
+  readonly redisPort: number
+  readonly port?: number
+  readonly fault?: Fault
+}
+
+export interface ProductionServer {
+  readonly process: ServerProcess
+  /** Resolves with all log entries when the process has exited. */
+  readonly log: Promise<LogLine[]>
+}
+
+/** Copies the recipe "A production server", adds routes to it, and returns the copy's path. */
+export function copyRecipe (t: Teardown, clock: 'fake' | 'real'): string {
+  // Within the repository, so that the copy finds the built package.
+  const folder = mkdtempSync(join(ROOT, 'recipe-'))
+  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+  let contents = replace(readPage(`${RECIPES}/production.ts`), '// … your routes', ADD_ROUTES)
+  if (clock === 'fake') contents = replace(contents, SLEEP_IMPORT, FAKE_CLOCK)
+  const outfile = join(folder, 'server.cjs')
+  buildSync({
+    stdin: { contents, loader: 'ts', resolveDir: FIXTURES },
+    bundle: true,
+    packages: 'external',
+    platform: 'node',
+    outfile
+  })
+  return outfile
+}
+
+/** Starts a copy, without waiting for it to listen. */
+export function runCopy (
+  t: Teardown, file: string, { redisPort, port = 0, fault }: Settings
+): ProductionServer {
+  const child = fork(file, {
+    execArgv: [],
+    stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
+    env: {
+      HOST: '127.0.0.1',
+      PORT: String(port),
+      REDIS_URL: `redis://127.0.0.1:${redisPort}`,
+      FAULT: fault
+    }
+  })
+  killAtExit(child)
+  t.teardown(() => child.kill('SIGKILL'))
+  return { process: new ServerProcess(child), log: text(child.stdout!).then(parseLog) }
+}
+
+/** Starts a copy, and resolves when it listens. */
+export async function startCopy (...args: Parameters<typeof runCopy>): Promise<ProductionServer> {
+  const server = runCopy(...args)
+  server.process.port = await server.process.next<number>('ready', 60_000)
+  return server
+}
+
+function replace (source: string, part: string, replacement: string): string {
+  if (!source.includes(part)) throw new Error(`the recipe no longer contains: ${part}`)
+  return source.replace(part, replacement)
+}
+
+function parseLog (output: string): LogLine[] {
+  // A process that was killed may have written half a line.
+  return output.split('\n').slice(0, -1).map((line) => JSON.parse(line))
+}
