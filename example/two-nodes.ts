@@ -8,7 +8,7 @@ import { rooms } from './chat/rooms.ts'
 import { hasHistory, openEngine } from './engine.ts'
 import { firstSignal } from './first-signal.ts'
 import { pages } from './pages.ts'
-import { closeUnusedSocketsAtShutdown } from './unused-sockets.ts'
+import { createShutdown } from './shutdown.ts'
 
 // Runs one chat on two processes with a port each: `npm run two-nodes`. REDIS_URL, NATS_URL or
 // POSTGRES_URL connects them through a broker.
@@ -16,7 +16,7 @@ import { closeUnusedSocketsAtShutdown } from './unused-sockets.ts'
 /** Starts a node: the same chat as in a single process, with an engine. */
 async function startNode (port: number): Promise<void> {
   const app = Fastify({ logger: { level: 'warn' }, routerOptions: { maxParamLength: 128 } })
-  closeUnusedSocketsAtShutdown(app)
+  const shutDown = createShutdown(app)
   const engine = await openEngine(app, { ...process.env, PORT: '0' }, 2)
   await app.register(websock, {
     ...(engine === undefined ? {} : { engine }),
@@ -29,7 +29,7 @@ async function startNode (port: number): Promise<void> {
   app.get('/healthz', (_request, reply) => reply.code(app.websock.ready() ? 200 : 503).send())
 
   const address = await app.listen({ host: '127.0.0.1', port })
-  void firstSignal().then(() => app.close())
+  void firstSignal().then(shutDown)
   // Chat clients that connect before the engine is ready may get 1013, and reconnect.
   await app.websock.engineReady()
   console.log(`node ${process.pid}: ${address}/chat`)
