@@ -10,13 +10,15 @@ import type { Numbered } from './traffic.ts'
 
 const LOADER = `--require=${join(__dirname, '../helpers/transpile.cjs')}`
 /** What the manual's configuration has for WebSockets and deploys. */
-const NGINX_DIRECTIVES = `
+export const NGINX_DIRECTIVES = `
   proxy_next_upstream error timeout http_503;
   proxy_set_header Upgrade $http_upgrade;
   proxy_set_header Connection upgrade;`
 
 export interface ClusterOptions {
   readonly options: WebsockOptions
+  /** Whether a node shuts down like the example server, or only calls `app.close()`. */
+  readonly drainsFirst: boolean
   /** How long a handler takes. Default: that of `simulateWrite`. */
   readonly writeMs?: number
 }
@@ -34,6 +36,8 @@ export interface Handled extends Numbered {
 
 export interface Cluster {
   readonly url: string
+  /** The URL of an HTTP route that accepts every POST. */
+  readonly ordersUrl: string
   /** Shuts a node down, and starts another on its port. Resolves with the shutdown's duration. */
   readonly restart: (index: 0 | 1) => Promise<number>
   /** The messages that the nodes have handled, in the order in which their handlers finished. */
@@ -57,6 +61,7 @@ export async function startCluster (t: Teardown, options: ClusterOptions): Promi
   const network = await startNetwork(t, await startNginx(t, ports, NGINX_DIRECTIVES))
   return {
     url: `ws://127.0.0.1:${network.port}`,
+    ordersUrl: `http://127.0.0.1:${network.port}/orders`,
     async restart (index) {
       const startedAt = performance.now()
       nodes[index].child.kill('SIGTERM')

@@ -11,6 +11,7 @@ import { countFigures, type Figures } from './figures.ts'
 import { openLibraryLink } from './library-link.ts'
 import { KINDS, type Kind } from './node.ts'
 import { PlainLink } from './plain-link.ts'
+import { expectServed, startPosts, type Statuses } from './posts.ts'
 import { Traffic, type Pattern, type Report } from './traffic.ts'
 
 const CLIENTS_PER_KIND = 25
@@ -43,6 +44,7 @@ interface RunFigures extends Figures {
 }
 
 interface Result extends Record<Kind, RunFigures> {
+  readonly posts: Statuses
   readonly warnings: readonly LogLine[]
 }
 
@@ -51,7 +53,7 @@ const testOptions = { skip: skipWithout('nginx'), timeout: 180_000 }
 
 for (const [name, pattern] of Object.entries(PATTERNS)) {
   void t.test(`${name}: with the options, no message is lost`, testOptions, async (t) => {
-    const result = await measure(t, { options: FINISH, handover: true, pattern })
+    const result = await measure(t, { options: FINISH, drainsFirst: true, handover: true, pattern })
     for (const kind of KINDS) {
       t.hasStrict(result[kind], { lost: 0, logged: 0, surplus: 0, outOfOrderOnNode: 0 }, kind)
     }
@@ -59,11 +61,18 @@ for (const [name, pattern] of Object.entries(PATTERNS)) {
     // old one is still handling its messages.
     t.equal(result.library.outOfOrder, 0, 'with a handover, the order also holds across nodes')
     t.hasStrict(result.library, { unanswered: 0, unsent: 0 }, 'and each call gets its reply')
+    expectServed(t, result.posts)
     t.strictSame(result.warnings, [])
   })
 
   void t.test(`${name}: without the options, losses are logged`, testOptions, async (t) => {
-    expectLoggedLosses(t, await measure(t, { options: {}, handover: false, pattern }))
+    const result = await measure(t, { options: {}, drainsFirst: false, handover: false, pattern })
+    expectLoggedLosses(t, result)
+    const rejected = result.posts[503] ?? 0
+    t.ok(rejected > 0, 'the measurement sees HTTP requests that get 503')
+    const logged = result.warnings.reduce((sum, { requests = 0 }) => sum + Number(requests), 0)
+    // A request can also get 503 just after the drain, as it would without this plugin.
+    t.ok(logged > 0 && logged <= rejected, `warnings count ${logged} of these ${rejected}`)
   })
 }
 
@@ -72,10 +81,12 @@ void t.test('a backlog that outlasts terminateTimeoutMs is logged', testOptions,
   const result = await measure(t, {
     options: { shutdownMessages: 'finish', terminateTimeoutMs: 500 },
     writeMs: 30,
+    drainsFirst: true,
     handover: true,
     pattern: PATTERNS.bursts
   })
   expectLoggedLosses(t, result)
+  expectServed(t, result.posts)
 })
 
 function expectLoggedLosses (t: Test, result: Result): void {
@@ -101,12 +112,14 @@ async function measure (t: Test, run: Run): Promise<Result> {
 
   await untilOpen(clients)
   for (const client of clients) client.start(pattern, random(pattern.intervalMs))
+  const stopPosts = startPosts(t, cluster.ordersUrl)
   for (const index of [0, 1] as const) {
     await later(TRAFFIC_MS)
     t.comment(`the shutdown of node ${index} took ${await cluster.restart(index)} ms`)
     await untilOpen(clients)
   }
   await Promise.all(clients.map((client) => client.finish()))
+  const posts = await stopPosts()
 
   const messages = cluster.readMessages()
   const log = cluster.readLog()
@@ -126,6 +139,7 @@ async function measure (t: Test, run: Run): Promise<Result> {
   return {
     library: summarize('library', library),
     plain: summarize('plain', plain),
+    posts,
     warnings: log.filter(({ level }) => level >= WARN)
   }
 }

@@ -1,0 +1,35 @@
+// Restarts two copies of the recipe "A production server" behind nginx, in real time.
+import t from 'tap'
+import { findFreePort, startRedis } from '../helpers/brokers.ts'
+import { skipWithout } from '../helpers/browser.ts'
+import { connect } from '../helpers/client.ts'
+import { startNginx } from '../polling/nginx.ts'
+import { NGINX_DIRECTIVES } from './cluster.ts'
+import { expectServed, startPosts } from './posts.ts'
+import { copyRecipe, startCopy } from './production.ts'
+
+void t.test('a rolling restart serves HTTP although some clients never finish', {
+  skip: skipWithout('nginx') || skipWithout('redis-server'), timeout: 300_000
+}, async (t) => {
+  const file = copyRecipe(t, 'real')
+  const { port: redisPort } = await startRedis(t)
+  const start = (port: number) => startCopy(t, file, { redisPort, port })
+  const ports = [await findFreePort(), await findFreePort()]
+  const nodes = await Promise.all(ports.map(start))
+  const proxyPort = await startNginx(t, ports, NGINX_DIRECTIVES)
+
+  const stopPosts = startPosts(t, `http://127.0.0.1:${proxyPort}/orders`)
+  for (const { process: { child, exited, port } } of nodes) {
+    const unreachable = await connect(t, `ws://127.0.0.1:${port}/ws`)
+    unreachable.socket.pause()
+    const events = await fetch(`http://127.0.0.1:${port}/events`)
+
+    const startedAt = performance.now()
+    child.kill('SIGTERM')
+    await t.rejects(events.text(), { message: 'terminated' })
+    t.equal(await exited, 0)
+    t.comment(`the shutdown took ${Math.round(performance.now() - startedAt)} ms`)
+    await start(port)
+  }
+  expectServed(t, await stopPosts())
+})
