@@ -103,7 +103,7 @@ export const deviceGateway: FastifyPluginAsyncTypebox<GatewayOptions> = async (a
       return reply.code(409).send({ message: 'The device is offline' })
     }
     const device = app.websock.ref(newest.address)
-    const command = { event: 'command', name: body.name }
+    const command: Static<typeof Command> = { event: 'command', name: body.name }
     try {
       const { ok } = await device.ask<Static<typeof Answer>>(command, {
         timeoutMs: commandTimeoutMs
