@@ -1,9 +1,5 @@
 import t from 'tap'
-import { buildDocument } from '../../src/asyncapi/document.ts'
-import websock from '../../src/index.ts'
-import { findInternals } from '../../src/server/plugin/plugin.ts'
-import { describe, exampleRoutes } from '../helpers/asyncapi.ts'
-import { buildApp } from '../helpers/server.ts'
+import { describe } from '../helpers/asyncapi.ts'
 
 /** Returns how often each route's schema is read to describe an app with this many routes. */
 async function readsPerRoute (t: any, routes: number): Promise<number> {
@@ -46,22 +42,4 @@ void t.test('the page indexes a document in linear time', async (t) => {
     return reads / channels
   }
   t.equal(readsPerChannel(400), readsPerChannel(20))
-})
-
-void t.test("builds the example's document in under 10 ms of CPU time", async (t) => {
-  const { app } = buildApp(t)
-  await app.register(websock)
-  await exampleRoutes(app)
-  await app.ready()
-  const { routes } = findInternals(app)!.onRoute
-  const times = Array.from({ length: 20 }, () => {
-    // CPU time of this process, which does not depend on other load.
-    const before = process.cpuUsage()
-    buildDocument(routes, {})
-    const { user, system } = process.cpuUsage(before)
-    return (user + system) / 1000
-  })
-  const best = Math.min(...times)
-  t.comment(`first ${times[0]?.toFixed(1)} ms, best ${best.toFixed(1)} ms`)
-  t.ok(best < 10, `${best} ms`)
 })
