@@ -1,5 +1,6 @@
 import t from 'tap'
 import type { Websock } from '../../src/index.ts'
+import { countIterationSteps } from '../helpers/iteration-steps.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { gate } from '../helpers/until.ts'
 import { fail, start, statusError, type Callback, type RouteSpec } from '../requests/helpers.ts'
@@ -101,21 +102,6 @@ for (const order of ['oldest', 'newest']) {
     t.ok(steps() < 50 * refs.length, `${steps()} steps`)
     t.strictSame(metasOf(websock), [])
   })
-}
-
-/** Counts the steps of all iterations over maps and generators, until the test ends. */
-function countIterationSteps (t: Teardown): () => number {
-  let steps = 0
-  const generator = Object.getPrototypeOf(function * () {}).prototype
-  for (const prototype of [Object.getPrototypeOf(new Map().values()), generator]) {
-    const { next } = prototype
-    prototype.next = function (this: unknown, ...args: unknown[]) {
-      steps++
-      return next.apply(this, args)
-    }
-    t.teardown(() => { prototype.next = next })
-  }
-  return () => steps
 }
 
 void t.test('a join above maxPresenceBytes gets 409, and a request a logged 500', async (t) => {

@@ -2,6 +2,7 @@ import { deepStrictEqual } from 'node:assert'
 import { setImmediate as turn } from 'node:timers/promises'
 import fc from 'fast-check'
 import t from 'tap'
+import { countIterationSteps } from '../helpers/iteration-steps.ts'
 import { Cluster, createPresence, show, union, type Node } from '../helpers/presence-nodes.ts'
 import { runs } from '../helpers/random.ts'
 
@@ -272,18 +273,19 @@ void t.test('looking up a topic does not get slower with the number of nodes', a
   const presence = createPresence()
   const join = (node: string, topic: string) =>
     presence.receive(node, delta(1, [topic, 'key', `${node}.1`, null]))
-  const lookUp = (): number => {
-    const from = performance.now()
-    for (let n = 0; n < 20_000; n++) presence.of('r')
-    return performance.now() - from
+  const steps = countIterationSteps(t)
+  const stepsOfLookUp = (): number => {
+    const before = steps()
+    presence.of('r')
+    return steps() - before
   }
   join('x', 'r')
-  lookUp()
-  const alone = Math.min(lookUp(), lookUp())
+  const alone = stepsOfLookUp()
   for (let n = 0; n < 1_000; n++) join(`x${n}`, `topic ${n}`)
-  const among = Math.min(lookUp(), lookUp())
+  const among = stepsOfLookUp()
   t.strictSame([presence.of('r').length, presence.of('topic 999').length], [1, 1])
-  t.ok(among < 50 * alone, `${among} ms among 1,000 nodes, ${alone} ms with one`)
+  t.ok(alone > 0, 'the steps are counted')
+  t.equal(among, alone, 'it takes as many steps among 1,000 nodes as with one')
 })
 
 void t.test('an entry that lasts less than a turn is reported only if it was listed', async (t) => {

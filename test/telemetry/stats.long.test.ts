@@ -1,41 +1,49 @@
 import { duplexPair, type Duplex } from 'node:stream'
-import { setImmediate as nextTurn } from 'node:timers/promises'
 import t from 'tap'
 import type { WebsockStats } from '../../src/index.ts'
+import { countIterationSteps } from '../helpers/iteration-steps.ts'
 import { handshake } from '../helpers/raw.ts'
 import { startRoute } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 
-void t.test('stats() stays fast with 10,000 connections', { timeout: 240_000 }, async (t) => {
+void t.test('the work of stats() does not grow with the number of connections', async (t) => {
+  let opened = 0
   const server = await startRoute(t, {
     init (_args, ws) {
       ws.subscribe('all')
       // 1,000 paused readers, many more than are listed.
-      if (stats().heldReaders.count < 1000) ws.pause()
+      if (++opened <= 1000) ws.pause()
     }
   })
   const stats = (): WebsockStats => server.app.websock.stats()
   const streams: Duplex[] = []
   t.teardown(() => { for (const stream of streams) stream.destroy() })
-  /** The CPU time of 1,000 calls, in ms. */
-  const measure = (): number => {
-    const before = process.cpuUsage()
-    for (let n = 0; n < 1000; n++) stats()
-    const { user, system } = process.cpuUsage(before)
-    return (user + system) / 1000
+  const openUpTo = async (count: number): Promise<void> => {
+    // In-process streams, because a process may not be allowed so many sockets.
+    while (streams.length < count) {
+      const [client, socket] = duplexPair()
+      server.app.server.emit('connection', socket)
+      client.on('error', () => {}).resume()
+      client.write(handshake('/'))
+      streams.push(socket)
+      if (streams.length % 100 === 0) await untilAllAreOpen()
+    }
   }
-  // In-process streams, because a process may not be allowed so many sockets.
-  for (let n = 0; n < 10_000; n++) {
-    const [client, socket] = duplexPair()
-    server.app.server.emit('connection', socket)
-    client.on('error', () => {}).resume()
-    client.write(handshake('/'))
-    streams.push(socket)
-    if (n % 100 === 0) await nextTurn()
+  const untilAllAreOpen = (): Promise<void> =>
+    until(() => stats().routes['/']?.connections.open === streams.length, 'all are open')
+  const steps = countIterationSteps(t)
+  const stepsOfStats = (): number => {
+    const before = steps()
+    stats()
+    return steps() - before
   }
-  await until(() => stats().routes['/']?.connections.open === 10_000, 'not all are open')
+
+  await openUpTo(1000)
+  const few = stepsOfStats()
+  await openUpTo(10_000)
+  const many = stepsOfStats()
   const { heldReaders, subscriptions } = stats()
   t.strictSame([heldReaders.count, heldReaders.first.length, subscriptions], [1000, 10, 10_000])
-  const ms = Math.min(measure(), measure(), measure())
-  t.ok(ms < 1000, `${ms} ms for 1,000 calls: less than 1 ms each`)
+  t.ok(few > 0, 'the steps are counted')
+  t.equal(many, few, 'it takes as many steps with 10,000 connections as with 1,000')
 })
