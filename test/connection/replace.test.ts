@@ -6,6 +6,7 @@ import { ask, connect } from '../helpers/client.ts'
 import { refuseTopics } from '../helpers/cluster.ts'
 import { startRoute, type Teardown, type TestServer } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
+import { test, type FrozenClock } from '../pubsub/frozen-clock.ts'
 
 /** A session that moves to each new connection. All nodes share this object as their store. */
 class Session {
@@ -15,11 +16,23 @@ class Session {
   /** The next message waits for it. */
   hold: Promise<void> | undefined
 
-  async startTwo (t: Teardown, change = (engine: Engine) => engine) {
+  async startTwo (t: Teardown, change?: (engine: Engine) => Engine) {
+    const nodes = await this.#startOnOneNetwork(t, change)
+    for (const { app } of nodes) await app.websock.engineReady()
+    return nodes
+  }
+
+  /** Like `startTwo`. No time passes afterwards, so a call that waits for a timeout never ends. */
+  async startTwoFrozen (t: Teardown, clock: FrozenClock, change?: (engine: Engine) => Engine) {
+    const nodes = await this.#startOnOneNetwork(t, change)
+    await clock.runUntil(() => nodes.every(({ app }) => app.websock.ready()))
+    return nodes
+  }
+
+  async #startOnOneNetwork (t: Teardown, change = (engine: Engine) => engine) {
     const network = new MemoryNetwork()
     const one = await this.start(t, network.createEngine())
     const two = await this.start(t, change(network.createEngine()))
-    for (const { app } of [one, two]) await app.websock.engineReady()
     return [one, two] as const
   }
 
@@ -133,23 +146,23 @@ void t.test('replace waits for a terminate that has exceeded its timeout', async
   t.ok(isReplaced)
 })
 
-void t.test('replace closes a connection on an older node and resolves with false', async (t) => {
+test('replace closes a connection on an older node and resolves with false', async (t, clock) => {
   const session = new Session()
   // An older node does not confirm the replacement.
-  const [one, two] = await session.startTwo(t, (engine) => ({
+  const [one, two] = await session.startTwoFrozen(t, clock, (engine) => ({
     ...engine,
     publish: (topic, payload) => engine.publish(topic,
       Buffer.from(Buffer.from(payload).toString().replace('"replaces":true', '"x":0')))
   }))
   const client = await connect(t, two.url('/'))
   await client.next()
-  t.equal(await (await connect(t, one.url('/'))).next(4000), ' false')
+  t.equal(await (await connect(t, one.url('/'))).next(), ' false')
   t.strictSame(await client.closed, { code: 1008, reason: 'replaced' })
 })
 
-void t.test('replace resolves with false for a node that no longer exists', async (t) => {
+test('replace resolves with false for a node that no longer exists', async (t, clock) => {
   const session = new Session()
-  const [one] = await session.startTwo(t)
+  const [one] = await session.startTwoFrozen(t, clock)
   session.owner = 'gone.1'
-  t.equal(await (await connect(t, one.url('/'))).next(4000), ' false')
+  t.equal(await (await connect(t, one.url('/'))).next(), ' false')
 })

@@ -5,12 +5,11 @@ import type { EngineNode } from '../../src/testing/engines/node.ts'
 import { startNats, startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { assertComesBack, openNats, startEngine } from '../helpers/engines.ts'
-import { measurePauses } from '../helpers/pauses.ts'
 import { startProxy, type Proxy as TcpProxy } from '../helpers/proxy.ts'
 import { connectAdmin, REDIS_CLIENTS } from '../helpers/redis-clients.ts'
 
 /** The documented time limit for detecting an unresponsive broker. */
-const DETECTION_MS = 10_000
+const DETECTION_SECONDS = 10
 const MIB = 1024 * 1024
 
 // A black hole is a connection that stays open but drops all bytes. The tests mostly wait.
@@ -75,11 +74,22 @@ async function assertDetected (
   proxy.isClosed = true
   proxy.blackHole(isSelected)
   const from = performance.now()
-  const pausedMs = measurePauses(t)
+  const seconds = countSeconds(t)
   await node.until(() => node.turns.length === 2, 'down')
   const ms = performance.now() - from
-  t.ok(ms <= DETECTION_MS + pausedMs(), `detected after ${Math.round(ms)} ms`)
+  t.ok(seconds() < DETECTION_SECONDS, `detected after ${seconds()} full seconds`)
   t.ok((node.silentMs[0] ?? 0) >= ms - 1, `${node.silentMs[0]} ms of silence in ${ms} ms`)
   t.match(node.reasons[0], { message: /does not answer/ })
   await assertComesBack(t, node, () => proxy.reconnect())
+}
+
+/**
+ * Counts the ticks of a timer of one second. The engines count such ticks too, and Node runs timers
+ * of the same length in turn, so a busy machine delays both counts alike.
+ */
+function countSeconds (t: Test): () => number {
+  let seconds = 0
+  const timer = setInterval(() => { seconds++ }, 1_000)
+  t.teardown(() => clearInterval(timer))
+  return () => seconds
 }

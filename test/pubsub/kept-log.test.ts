@@ -4,6 +4,7 @@ import { connect } from '../helpers/client.ts'
 import { ForgetfulLog } from '../helpers/forgetful-log.ts'
 import { room, send, startRooms } from '../helpers/kept-rooms.ts'
 import { gate, until } from '../helpers/until.ts'
+import { test } from './frozen-clock.ts'
 import { logsMatching, SkippingClock, startNode } from './kept-helpers.ts'
 import { start } from './kept-log-helpers.ts'
 
@@ -116,13 +117,13 @@ void t.test('a ws.follow that nobody awaits causes no unhandled rejection', asyn
   t.strictSame(logsMatching(node, /failed/), [])
 })
 
-void t.test('followers of an unresponsive broker time out together, not in turn', async (t) => {
-  const { log, node, clock } = await start(t)
+test('followers of an unresponsive broker time out together, not in turn', async (t, clock) => {
+  const log = new ForgetfulLog()
+  const node = await startNode(t, log.engine)
   log.read = () => new Promise<never>(() => {})
   const paths = ['/rooms/a', '/rooms/a', '/rooms/a', '/rooms/b']
   const clients = await Promise.all(paths.map((path) => connect(t, node.url(path))))
   await clock.advance(2_000)
-  const skippedAt = performance.now()
+  await until(() => clients.every(({ socket }) => socket.readyState === socket.CLOSED))
   for (const client of clients) t.strictSame(await client.closed, BROKER_AWAY)
-  t.ok(performance.now() - skippedAt < 3_000)
 })

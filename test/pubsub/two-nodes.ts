@@ -1,7 +1,7 @@
 import type { Test } from 'tap'
 import type { Engine } from '../../src/index.ts'
+import { findInternals } from '../../src/server/plugin/plugin.ts'
 import { addressOf, ready, startNode, startTwo } from '../helpers/cluster.ts'
-import { measurePauses } from '../helpers/pauses.ts'
 
 export type CreateEngine = () => Promise<Engine> | Engine
 
@@ -103,14 +103,10 @@ export async function testTwoNodes (t: Test, createEngine: CreateEngine): Promis
     t.equal(late.app.websock.presence('r').length, 2, 'a node that is ready knows who is there')
     a.close()
     t.equal(await b.next(), '-ann')
-    const closedAt = performance.now()
-    const pausedMs = measurePauses(t)
+    // Without its ticks, the second node never removes a node for being silent.
+    t.capture(findInternals(two.app)!.topics.presenceTracker, 'tick')
     await one.app.close()
-    t.equal(await b.next(), '-node', 'the entries of a node that closes leave')
-    t.ok(
-      performance.now() - closedAt < 2500 + pausedMs(),
-      'they leave immediately, not after the heartbeat timeout'
-    )
+    t.equal(await b.next(), '-node', 'the entries of a node that closes leave without a timeout')
     t.strictSame(two.app.websock.presence('r'), [])
   })
 }

@@ -8,6 +8,8 @@
 const CONSOLE_LABELS = { releases: ['0.2.0'], reason: 'it finds controls by their labels' }
 const SLOW_KEPT_TOPICS = { releases: ['0.7.0'], reason: '250 delayed writes race a limit of 5 s' }
 const FALLBACK = { releases: ['0.7.0'], reason: 'it races a connect timeout of 500 ms' }
+const UP_TO_1_0_0 = ['0.5.0', '0.6.0', '0.7.0', '1.0.0']
+const REPLACE = { releases: UP_TO_1_0_0, reason: 'its response races a limit of 4 s' }
 
 module.exports = {
   'test/asyncapi/page-browser.test.ts': {
@@ -41,6 +43,10 @@ module.exports = {
       reason: 'it finds timers of the server by the folders of the source'
     }
   },
+  'test/connection/replace.test.ts': {
+    'replace closes a connection on an older node and resolves with false': REPLACE,
+    'replace resolves with false for a node that no longer exists': REPLACE
+  },
   'test/plugin/registration.test.ts': {
     'routes work beside a second copy of the library in the process': {
       releases: ['0.2.0', '0.3.0'],
@@ -58,6 +64,12 @@ module.exports = {
       reason: 'its poll has to arrive within the 50 ms that it gives the drain'
     }
   },
+  'test/pubsub/cluster.test.ts': {
+    'two nodes over the memory engine': {
+      releases: UP_TO_1_0_0,
+      reason: 'its shutdown races a limit of 2.5 s'
+    }
+  },
   'test/pubsub/endings.test.ts': {
     'an engine with a log with appendOnce, whose kept topics are slow': SLOW_KEPT_TOPICS,
     'an engine with a log without appendOnce, whose kept topics are slow': SLOW_KEPT_TOPICS,
@@ -67,6 +79,12 @@ module.exports = {
     'an append that was retried on another node is stored once': {
       releases: ['0.7.0'],
       reason: '2,000 appends race a limit of 8 s'
+    }
+  },
+  'test/pubsub/kept-log.test.ts': {
+    'followers of an unresponsive broker time out together, not in turn': {
+      releases: UP_TO_1_0_0,
+      reason: 'its close frames race a limit of 3 s'
     }
   },
   'test/pubsub/kept-outages.test.ts': {
