@@ -1,14 +1,16 @@
 import { connect } from 'node:net'
 import { constants, deflateRawSync } from 'node:zlib'
 import t from 'tap'
+import { NO_JIT_FLAGS } from '../helpers/memory.ts'
 import { RawClient, binary, closeFrame, frame, handshake, text } from '../helpers/raw.ts'
+import { CAMPAIGN } from '../helpers/scale.ts'
 import { startServerProcess } from '../helpers/server-process.ts'
 
 /** An odd number, for the median. */
 const ROUNDS = 3
 /** The connections of one round. */
-const CONNECTIONS = 16_700
-const WARM_UP = 2000
+const CONNECTIONS = CAMPAIGN ? 16_700 : 800
+const WARM_UP = CAMPAIGN ? 2000 : 800
 /**
  * The most heap growth of the median round, in bytes for each connection: less than one leaked
  * entry of a Map or Set (about 100). A leak adds to every round, late compilation only to some.
@@ -17,9 +19,13 @@ const MAX_BYTES_EACH = 42
 /** The most sockets, requests, signals and timers after each churn: 3 were measured. */
 const MAX_OBJECTS = 8
 /** These connections stay open while the others come and go. */
-const BYSTANDERS = 500
+const BYSTANDERS = CAMPAIGN ? 500 : 50
 /** The number of workers. Each opens its next connection when its previous one has ended. */
-const WORKERS = 500
+const WORKERS = CAMPAIGN ? 500 : 50
+/** Compiled code would outweigh a leak in a small round. See `disableJit`. */
+const JIT_FLAGS = CAMPAIGN ? [] : NO_JIT_FLAGS
+/** Ends a wait for the server that hangs. */
+const HANG_TIMEOUT_MS = 120_000
 
 /** One way for a connection to open, be used and close. */
 interface Scenario {
@@ -163,7 +169,7 @@ function describe (client: RawClient): string {
 type Report = Record<'inits' | 'terminates' | 'doubled' | 'peak' | 'connections' | 'heapUsed' |
   'external' | 'rss', number> & { cpu: NodeJS.CpuUsage, resources: object, listeners: object }
 
-// The server uses 1 ms of one core for each connection: 50,000 take 50 to 300 s.
+// The server uses at least 1 ms of one core for each connection: 50,000 take 50 to 300 s.
 const TIMEOUT_MS = 460_000
 t.setTimeout(TIMEOUT_MS + 10_000)
 
@@ -171,7 +177,7 @@ const TITLE = `${ROUNDS} times ${CONNECTIONS} connections leak nothing, however 
 
 void t.test(TITLE, { timeout: TIMEOUT_MS }, async (t) => {
   // The server counts its objects with `v8.queryObjects`, which is experimental.
-  const flags = ['--expose-gc', '--disable-warning=ExperimentalWarning']
+  const flags = ['--expose-gc', '--disable-warning=ExperimentalWarning', ...JIT_FLAGS]
   const server = await startServerProcess(t, 'churn-server.js', flags)
   const alive = new Set<RawClient>()
   t.teardown(() => { for (const { socket } of alive) socket.destroy() })
@@ -190,11 +196,11 @@ void t.test(TITLE, { timeout: TIMEOUT_MS }, async (t) => {
     await leave()
   }
   await churn(WARM_UP)
-  const before = await server.ask<Report>('report', 40_000)
+  const before = await server.ask<Report>('report', HANG_TIMEOUT_MS)
   const reports = [before]
   for (let round = 0; round < ROUNDS; round++) {
     await churn(CONNECTIONS)
-    reports.push(await server.ask<Report>('report', 40_000))
+    reports.push(await server.ask<Report>('report', HANG_TIMEOUT_MS))
   }
   const after = reports.at(-1) as Report
   for (const { heapUsed, external, rss, cpu: { user, system } } of reports) {
@@ -210,7 +216,7 @@ void t.test(TITLE, { timeout: TIMEOUT_MS }, async (t) => {
   // Immediates and timers are those of the report itself.
   const own = { Immediate: 0, Timeout: 0 }
   t.strictSame({ ...after.resources, ...own }, { ...before.resources, ...own }, 'no open handles')
-  const objects = await server.ask<Record<string, number>>('objects', 40_000)
+  const objects = await server.ask<Record<string, number>>('objects', HANG_TIMEOUT_MS)
   t.equal(Object.keys(objects).length, 5)
   for (const [name, count] of Object.entries(objects)) {
     t.ok(count <= MAX_OBJECTS, `${count} ${name} objects are left`)
@@ -219,7 +225,7 @@ void t.test(TITLE, { timeout: TIMEOUT_MS }, async (t) => {
     const growths = reports.slice(1).map((report, i) => report[kind] - (reports[i] as Report)[kind])
       .sort((a, b) => a - b)
     const median = growths[(ROUNDS - 1) / 2] as number
-    const text = `the median round added ${mib(median)} MiB to ${kind}`
+    const text = `the median round added ${median} bytes to ${kind}`
     t.ok(median < MAX_BYTES_EACH * CONNECTIONS, text)
   }
   await server.ask<number>('close')

@@ -29,15 +29,16 @@ export async function retainedBy (action: () => unknown): Promise<number> {
   return await usedMemory() - before
 }
 
+/** The flags of `disableJit`, for a child process. */
+export const NO_JIT_FLAGS = ['--no-opt', '--no-maglev', '--no-sparkplug', '--no-flush-bytecode']
+
 /**
  * Stops V8 from compiling hot functions and discarding unused ones, for the rest of the process.
  * Either changes the heap by 100 kB or more at a time that depends on the machine's load. Call it
- * at the top of a file whose limits are tighter than that.
+ * before a warm-up, in a test whose limits are tighter than that.
  */
 export function disableJit (): void {
-  for (const flag of ['--no-opt', '--no-maglev', '--no-sparkplug', '--no-flush-bytecode']) {
-    setFlagsFromString(flag)
-  }
+  for (const flag of NO_JIT_FLAGS) setFlagsFromString(flag)
 }
 
 /**

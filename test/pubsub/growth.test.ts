@@ -4,7 +4,7 @@ import { Bridge } from '../../src/server/pubsub/broker/bridge.ts'
 import { CachedEntry } from '../../src/server/pubsub/history/cached-entry.ts'
 import { LogWindow } from '../../src/server/pubsub/history/log-window.ts'
 import { countUp } from '../../src/testing/engines/node.ts'
-import { retainedBy } from '../helpers/memory.ts'
+import { disableJit, retainedBy } from '../helpers/memory.ts'
 import { startServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 
@@ -111,6 +111,8 @@ void t.test('old entries are found after the window has changed at both ends', a
 })
 
 void t.test('a kept message of 80 bytes retains at most 310 bytes', async (t) => {
+  // Only here, because it slows the other tests down.
+  disableJit()
   const count = 50_000
   const { app: { websock } } = await startServer(t, () => {})
   const message = { text: 'x'.repeat(80 - '{"text":""}'.length) }
@@ -118,7 +120,7 @@ void t.test('a kept message of 80 bytes retains at most 310 bytes', async (t) =>
     const log = topic(name, { keep: { messages: count, ms: 3_600_000 } })
     for (let n = 0; n < count; n++) void websock.broadcast(log, message)
   }
-  // The first round also compiles the code.
+  // The first round also creates the bytecode, and outlasts any compilation in progress.
   await retainedBy(fill('first'))
   const bytes = await retainedBy(fill('second')) / count
   t.equal(websock.stats().kept.messages, 2 * count)
