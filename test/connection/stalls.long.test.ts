@@ -1,54 +1,70 @@
 import { mock } from 'node:test'
-import { setTimeout as work } from 'node:timers/promises'
+import { setTimeout as delay } from 'node:timers/promises'
 import t from 'tap'
 import { EventLoop } from '../../src/server/event-loop.ts'
 import { ProgressTimeout } from '../../src/server/transport/progress.ts'
 import { connect } from '../helpers/client.ts'
-import { openRaw, text } from '../helpers/raw.ts'
+import { openRaw, text, wireUntilClose } from '../helpers/raw.ts'
 import { echo, startRoute, startServer, type Handler } from '../helpers/server.ts'
+import { gate } from '../helpers/until.ts'
+import { test, type FrozenClock } from '../pubsub/frozen-clock.ts'
 
-/** Blocks the event loop of the server, and of its clients. */
-function blockEventLoop (): void {
-  const until = performance.now() + 2000
-  while (performance.now() < until);
+const STALL_MS = 2000
+
+/** Simulates a blocked event loop: the time jumps, and only then do the overdue timers fire. */
+async function stall (clock: FrozenClock): Promise<void> {
+  const { now } = performance
+  const endsAt = now() + STALL_MS
+  performance.now = () => endsAt
+  await clock.advance(STALL_MS)
+  performance.now = now
 }
 
-void t.test('the burst after an event loop stall is within the rate limit', async (t) => {
-  for (const over of ['close', 'wait'] as const) {
+const burstOf = (length: number): Buffer => Buffer.concat(Array.from({ length }, () => text('x')))
+
+for (const over of ['close', 'wait'] as const) {
+  test(`the burst after a stall is within the rate limit: ${over}`, async (t, clock) => {
     const { port } = await startRoute(t, echo, {
       rateLimit: { messages: 20, intervalMs: 1000, over }
     })
     const raw = await openRaw(t, port)
-    raw.write(Buffer.concat(Array.from({ length: 35 }, () => text('x'))))
-    blockEventLoop()
-    const from = performance.now()
+    await stall(clock)
+    raw.write(burstOf(35))
     await raw.until((client) => client.frames().length === 35)
-    t.ok(performance.now() - from < 700, 'they are not delayed')
-    raw.write(Buffer.concat(Array.from({ length: 60 }, () => text('x'))))
+    // No time passes, so a connection that had to wait would never read this message.
+    raw.write(text('next'))
+    await raw.until((client) => client.frames().length === 36)
+    t.equal(raw.frames().at(-1)?.payload.toString(), 'next', 'the client is not delayed')
     if (over === 'close') {
-      await raw.until((client) => client.frames().some(({ opcode }) => opcode === 8))
-      t.pass('later the limit applies')
+      raw.write(burstOf(60))
+      t.equal((await wireUntilClose(raw)).at(-1), 'close 1008 rate limit', 'the limit returns')
     }
-  }
-})
+  })
+}
 
-void t.test('an event loop stall does not count towards hook or init timeouts', async (t) => {
-  const twice = async (): Promise<void> => {
-    await work(100)
-    await work(100)
-  }
-  const websocketHandler: Handler = { init: (_args, ws) => ws.push('hi') }
-  const { url } = await startServer(t, (app) => {
-    app.get('/hook', { preValidation: twice, websocketHandler })
-    app.get('/init', { websocketHandler: { init: (_, ws) => twice().then(() => ws.push('hi')) } })
-  }, { websock: { upgradeTimeoutMs: 1000, initTimeoutMs: 1000 } })
-  for (const path of ['/hook', '/init']) {
+for (const path of ['/hook', '/init']) {
+  test(`an event loop stall does not count towards the timeout of ${path}`, async (t, clock) => {
+    const [started, finished] = [gate(), gate()]
+    const work = async (): Promise<void> => {
+      started.open()
+      await finished.opened
+    }
+    const websocketHandler: Handler = { init: (_args, ws) => ws.push('hi') }
+    const { url } = await startServer(t, (app) => {
+      app.get('/hook', { preValidation: work, websocketHandler })
+      app.get('/init', { websocketHandler: { init: (_, ws) => work().then(() => ws.push('hi')) } })
+    }, { websock: { upgradeTimeoutMs: 1000, initTimeoutMs: 1000 } })
     const connecting = connect(t, url(path))
-    await work(50)
-    blockEventLoop()
-    t.equal(await (await connecting).next(), 'hi', path)
-  }
-})
+    await started.opened
+    await clock.advance(50)
+    await stall(clock)
+    await clock.advance(100)
+    // A timeout that has expired acts in a timer without a delay, which runs before this one.
+    await delay(2)
+    finished.open()
+    t.equal(await (await connecting).next(), 'hi')
+  })
+}
 
 void t.test('progress extends a timeout only up to its maximum', async (t) => {
   mock.timers.enable({ apis: ['setTimeout', 'Date'] })

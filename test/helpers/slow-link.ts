@@ -1,59 +1,70 @@
-import { createServer, type AddressInfo, type Socket } from 'node:net'
+import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
+import { RawClient } from './raw.ts'
 import type { App, Teardown } from './server.ts'
 
-const BYTES_PER_MS = 1000
+const TICK_MS = 20
+const BYTES_PER_TICK = 20_000
 /** The size of the kernel's buffer for a new connection. */
 const KERNEL_BYTES = 87_040
 
-/** The server's end of a link with a bandwidth of 1 MB per second in each direction. */
-class SlowLink extends Duplex {
-  readonly #far: Socket
-  #debt = 0
-  #at = performance.now()
+/**
+ * Connects a client to an app over a link with a bandwidth of 1 MB per second in each direction.
+ * The link is in memory and driven by one timer, so that it can run on a fake clock.
+ */
+export function connectSlowly (t: Teardown, app: App): RawClient {
+  const [client, server] = [new LinkEnd(), new LinkEnd()]
+  const timer = setInterval(() => {
+    client.transmitTo(server)
+    server.transmitTo(client)
+  }, TICK_MS)
+  t.teardown(() => {
+    clearInterval(timer)
+    client.destroy()
+    server.destroy()
+  })
+  app.server.emit('connection', server)
+  return new RawClient(client as Duplex as Socket)
+}
 
-  constructor (far: Socket) {
-    super()
-    this.#far = far
-    far.on('data', (chunk: Buffer) => {
-      far.pause()
-      setTimeout(() => {
-        this.push(chunk)
-        far.resume()
-      }, chunk.length / BYTES_PER_MS)
-    })
-    far.on('end', () => this.push(null)).on('error', () => {}).on('close', () => this.destroy())
+/** One end of a link. As with TCP, a write completes when the rest of it fits into a buffer. */
+class LinkEnd extends Duplex {
+  #unsent: Buffer = Buffer.alloc(0)
+  #completeWrite: (() => void) | undefined
+  #hasSentFin = false
+
+  /** Sends the bytes of one tick, unless the peer has stopped reading. */
+  transmitTo (peer: LinkEnd): void {
+    if (this.#hasSentFin || peer.readableLength >= KERNEL_BYTES) return
+    const bytes = this.#unsent.subarray(0, BYTES_PER_TICK)
+    this.#unsent = this.#unsent.subarray(bytes.length)
+    if (bytes.length > 0) {
+      peer.push(bytes)
+      this.#completeWriteIfBuffered()
+    } else if (this.writableFinished || this.destroyed) {
+      this.#hasSentFin = true
+      peer.push(null)
+    }
   }
 
   override _read (): void {}
 
-  override _write (chunk: Buffer, _encoding: string, done: (error?: Error | null) => void): void {
-    const now = performance.now()
-    this.#debt = Math.max(0, this.#debt - (now - this.#at) * BYTES_PER_MS) + chunk.length
-    this.#at = now
-    // Waiting for the write passes backpressure on from a peer that does not read.
-    this.#far.write(chunk, () => {
-      setTimeout(done, Math.max(0, this.#debt - KERNEL_BYTES) / BYTES_PER_MS)
-    })
+  override _write (chunk: Buffer, _encoding: string, done: () => void): void {
+    this.#unsent = Buffer.concat([this.#unsent, chunk])
+    this.#completeWrite = done
+    this.#completeWriteIfBuffered()
   }
 
-  override _final (done: () => void): void {
-    this.#far.end()
-    done()
-  }
-
+  /** Only the bytes in the kernel's buffer still arrive. */
   override _destroy (error: Error | null, done: (error: Error | null) => void): void {
-    this.#far.destroy()
+    this.#unsent = this.#unsent.subarray(0, KERNEL_BYTES)
     done(error)
   }
-}
 
-/** Serves an app over slow links. Returns a function that builds the ws: URL of a path. */
-export async function serveSlowly (t: Teardown, app: App): Promise<(path: string) => string> {
-  const front = createServer({ allowHalfOpen: true }, (far) => {
-    app.server.emit('connection', new SlowLink(far))
-  })
-  t.teardown(() => front.close())
-  await new Promise<void>((resolve) => front.listen(0, '127.0.0.1', resolve))
-  return (path) => `ws://127.0.0.1:${(front.address() as AddressInfo).port}${path}`
+  #completeWriteIfBuffered (): void {
+    if (this.#unsent.length > KERNEL_BYTES) return
+    const complete = this.#completeWrite
+    this.#completeWrite = undefined
+    complete?.()
+  }
 }
