@@ -71,9 +71,11 @@ function buildRoute (scenario: Scenario, lookup: Promise<void>) {
   let context: unknown
 
   const decide = (id: number, target: unknown): unknown => {
-    if (scenario.messages[id]!.isAllowed) return void record.passed.add(id)
-    record.rejections++
-    return reject(target)
+    if (!scenario.messages[id]!.isAllowed) {
+      record.rejections++
+      return reject(target)
+    }
+    record.passed.add(id)
   }
   const checkAt = (here: Check['place'], id: number, target: unknown): unknown => {
     if (here !== place) return undefined
