@@ -15,6 +15,7 @@ const Token = Type.String({ maxLength: 8192 })
 const EXPIRED = [3000, 'the token has expired'] as const
 const NO_ANSWER = [3008, 'no token in time'] as const
 const UNAUTHORIZED = [4401, 'unauthorized'] as const
+const ANOTHER_USER = [4401, 'another user is logged in'] as const
 
 /** When to ask for the token. The client does not answer if it has failed to fetch one. */
 const ASK_AFTER_MS = [0, 2000, 5000]
@@ -25,6 +26,7 @@ const procedure = createProcedure<{ State: { user: string }, TypeProvider: TypeB
 const { defineWebsocketRoute } = withTypeProvider<TypeBoxTypeProvider>()
 
 const schema = {
+  querystring: Type.Object({ user: Type.Optional(Type.String()) }),
   websocket: {
     send: Type.Object({ event: Type.Literal('authenticate'), ref: Type.Optional(Type.String()) }),
     answer: Type.Object({ token: Type.Optional(Type.Union([Token, Type.Null()])) })
@@ -52,7 +54,7 @@ function createRoute ({ verifyToken }: TokenAuthOptions) {
   return defineWebsocketRoute({
     schema,
     websocketHandler: {
-      async init (_args, ws) {
+      async init ({ query }, ws) {
         const answer = await askRepeatedly((signal) => {
           return ws.ask({ event: 'authenticate' }, { signal })
         })
@@ -62,6 +64,10 @@ function createRoute ({ verifyToken }: TokenAuthOptions) {
         const claims = answer.token ? await verifyToken(answer.token) : undefined
         if (claims === undefined) {
           return ws.stop('normal', UNAUTHORIZED)
+        }
+        // Somebody else may have logged in, in another tab, while this page was offline.
+        if (query.user !== undefined && query.user !== claims.sub) {
+          return ws.stop('normal', ANOTHER_USER)
         }
         ws.closeAt(claims.exp * 1000, ...EXPIRED)
         return ws.ok({ user: claims.sub })
