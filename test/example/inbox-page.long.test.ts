@@ -126,9 +126,10 @@ void t.test('a rejected reply stays with its reason, and can be edited', { skip 
 
 void t.test('a rejected join shows the reason, and the others work', { skip }, async (t) => {
   const bob = await openAs(t, await startExample(t), 'Bob')
-  await bob.select('Tom')
+  await bob.page.evaluate('location.hash = "chargeback"')
   await bob.shows(t, 'main [role=alert]', ['Only team leads can open this conversation.'])
   t.equal(await bob.page.locator('.question, textarea').count(), 0)
+  t.notMatch(await bob.page.textContent('body'), /Tom Becker|Charged twice/)
 
   await bob.open('Maya')
   await bob.say('still connected')

@@ -50,9 +50,15 @@ void t.test('an unknown account cannot log in', async (t) => {
 })
 
 void t.test('the list omits the text of the conversations', async (t) => {
-  const bob = await connectAs(t, await example, 'bob')
-  const list = await joined(bob, { event: 'list' }) as object[]
+  const ann = await connectAs(t, await example, 'ann')
+  const list = await joined(ann, { event: 'list' }) as object[]
   t.strictSame(list.at(-1), { id: 'chargeback', customer: 'Tom Becker', subject: 'Charged twice' })
+})
+
+void t.test("an agent's list omits an escalated conversation", async (t) => {
+  const bob = await connectAs(t, await example, 'bob')
+  const list = await joined(bob, { event: 'list' }) as Array<{ id: string }>
+  t.strictSame(list.map(({ id }) => id), ['parcel', 'teapot', 'address'])
 })
 
 void t.test('commands check access without a join', async (t) => {

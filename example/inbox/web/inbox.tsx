@@ -21,12 +21,12 @@ export function Inbox ({ session, onLogout }: Props) {
   const hasUnsent = outbox.unsent.length > 0
   useUnloadWarning(hasUnsent)
 
-  const { value: conversations = [] } = useJoin(client, { event: 'list' }, {
+  const { value: conversations } = useJoin(client, { event: 'list' }, {
     onJoin: (result): Summary[] => result,
     onMessage: (current) => current
   })
   const selectedId = useLocationHash()
-  const selected = conversations.find(({ id }) => id === selectedId)
+  const selected = conversations && findSelected(conversations, selectedId)
 
   function handleLogout (): void {
     if (!hasUnsent || window.confirm('Log out and discard your unsent messages?')) {
@@ -39,7 +39,7 @@ export function Inbox ({ session, onLogout }: Props) {
       <Header session={session} onLogout={handleLogout} />
       <ConversationList
         client={client}
-        conversations={conversations}
+        conversations={conversations ?? []}
         selectedId={selectedId}
         unsent={outbox.unsent}
       />
@@ -56,6 +56,15 @@ export function Inbox ({ session, onLogout }: Props) {
       )}
     </div>
   )
+}
+
+/** A link can name a conversation that is not listed. Its join then fails, and shows the reason. */
+function findSelected (conversations: Summary[], selectedId: string): Summary | undefined {
+  if (selectedId === '') {
+    return undefined
+  }
+  const unlisted = { id: selectedId, customer: '', subject: 'Conversation' }
+  return conversations.find(({ id }) => id === selectedId) ?? unlisted
 }
 
 /** The part of the URL after `#`, so that links and the back button select a conversation. */

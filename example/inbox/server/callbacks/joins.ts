@@ -1,14 +1,14 @@
 import type { Websock } from 'fastify-websock'
-import { CONVERSATIONS, readConversation } from '../conversations.ts'
+import { canRead, CONVERSATIONS, readConversation } from '../conversations.ts'
 import type { Callbacks } from '../schema.ts'
 import { activityOf, HISTORY_LENGTH, historyOf, listViewers } from '../topics.ts'
 
 // The client repeats each join after a reconnect. Whatever a join subscribes to ends when the
 // client leaves it.
 
-/** Lists the conversations. The reply schema removes the fields that not everyone may see. */
-export const list: Callbacks['list'] = (_message, _state, ws) => {
-  return ws.reply([...CONVERSATIONS])
+/** Lists the conversations that this user may read. The reply schema removes their other fields. */
+export const list: Callbacks['list'] = (_message, { account }, ws) => {
+  return ws.reply(CONVERSATIONS.filter(({ id }) => canRead(id, account)))
 }
 
 /** Follows the newest entry of a conversation, for its row in the list. */
