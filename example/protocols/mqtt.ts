@@ -2,7 +2,12 @@ import { Duplex, finished } from 'node:stream'
 import { Aedes } from 'aedes'
 import type { FastifyPluginAsync } from 'fastify'
 
-/** An MQTT broker over WebSocket. aedes implements the protocol on top of any Duplex stream. */
+/**
+ * An MQTT broker over WebSocket. aedes implements the protocol on top of any Duplex stream.
+ *
+ * In production, give aedes its `authenticate`, `authorizePublish` and `authorizeSubscribe`
+ * options. Without them, anyone can read and write every topic.
+ */
 export const mqtt: FastifyPluginAsync = async (app) => {
   const broker = await Aedes.createBroker()
   app.addHook('onClose', (_app, done) => { broker.close(done) })

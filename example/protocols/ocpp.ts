@@ -12,7 +12,12 @@ const Call = Type.Union([
   call('StatusNotification', Type.Object({ connectorId: Type.Integer(), status: Type.String() }))
 ])
 
-/** A central system for charge points that speak OCPP 1.6. */
+/**
+ * A central system for charge points that speak OCPP 1.6.
+ *
+ * In production, authenticate both routes in a hook. Otherwise anyone can call a station, or
+ * connect under its name and receive its calls.
+ */
 export const ocpp: FastifyPluginAsyncTypebox = async (app) => {
   const now = (): string => new Date().toISOString()
   const calls = new CallQueues()
