@@ -13,6 +13,7 @@ const User = Type.Object({ user: Type.String({ minLength: 1, maxLength: 64 }) })
 const Say = Type.Object({ text: Type.String({ maxLength: 2000 }) })
 const Said = Type.Object({ user: Type.String(), text: Type.String() })
 const BANNED = [4001, 'banned'] as const
+const BROKER_TIMEOUT_MS = 2000
 
 const connectionsOf = (user: string) => topic<{ Info: 'banned' }>(`user ${user}`)
 
@@ -25,13 +26,13 @@ export const kick: FastifyPluginAsyncTypebox<KickOptions> = async (app, { bans }
     },
     websocketHandler: {
       async init ({ query: { user } }, ws) {
-        // Subscribe before the check, so that a ban between the two is not missed.
+        // Subscribe and track before the check, so that a ban between the two is not missed.
         ws.subscribe(connectionsOf(user))
         await ws.subscriptionReady(connectionsOf(user))
+        ws.track(connectionsOf(user), user)
         if (await bans.has(user)) {
           return ws.stop('normal', BANNED)
         }
-        ws.track(connectionsOf(user), user)
         ws.subscribe('lobby')
         return ws.ok({ user })
       },
@@ -56,12 +57,15 @@ export const kick: FastifyPluginAsyncTypebox<KickOptions> = async (app, { bans }
 
   app.put('/bans/:user', { schema: { params: User } }, async ({ params: { user } }, reply) => {
     await bans.add(user)
+    // A node that has just started, or has lost its broker, cannot reach the other nodes.
+    const isReady = await app.websock.engineReady({ timeoutMs: BROKER_TIMEOUT_MS })
     // Closes immediately, without handling the messages that the client has already sent.
     for (const { address } of app.websock.presence(connectionsOf(user))) {
       app.websock.ref(address).close(...BANNED)
     }
     // Reaches the connections whose presence entry has not arrived on this node yet.
     app.websock.publish(connectionsOf(user), 'banned')
-    return reply.code(204).send()
+    // After a 503, the user may still be connected to another node, and the caller retries.
+    return reply.code(isReady ? 204 : 503).send()
   })
 }

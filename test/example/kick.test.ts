@@ -66,6 +66,30 @@ void t.test('a ban reaches a connection whose check is still running', async (t)
   t.strictSame(await ann.closed, BANNED)
 })
 
+void t.test('a ban does not wait for the check of a connection that it has found', async (t) => {
+  const database = gate()
+  const has = () => database.opened.then(() => false)
+  const { far, ban, untilPresent } = await startKick(t, { has, add () {} })
+  const ann = await connect(t, far.url('/ws/app?user=ann'))
+  await untilPresent(1)
+  await ban('ann')
+  t.strictSame(await ann.closed, BANNED)
+  database.open()
+})
+
+void t.test('a ban that cannot reach the other nodes gets 503, and can be repeated', async (t) => {
+  const { network, farEngine, near, far, untilPresent } = await startKick(t)
+  const ann = await connect(t, near.url('/ws/app?user=ann'))
+  await untilPresent(1)
+  network.goDown(farEngine)
+  t.equal((await sendJson(far.http('/bans/ann'), 'PUT')).status, 503)
+
+  network.goUp(farEngine)
+  await far.app.websock.engineReady()
+  t.equal((await sendJson(far.http('/bans/ann'), 'PUT')).status, 204)
+  t.strictSame(await ann.closed, BANNED)
+})
+
 void t.test('a ban takes effect when a node reconnects to its broker', async (t) => {
   const { network, farEngine, far, ban, untilPresent } = await startKick(t)
   const ann = await connect(t, far.url('/ws/app?user=ann'))
@@ -140,6 +164,7 @@ void t.test('ending a room ends its joins on all nodes, and keeps other rooms', 
   }
   await until(() => other.messages.length === 1)
   t.strictSame([ended.messages, other.joins.length], [[], 1])
+  t.strictSame([near.logs, far.logs], [[], []])
 })
 
 void t.test('a room that has ended during a broker outage rejects the rejoin', async (t) => {

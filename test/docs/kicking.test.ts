@@ -1,0 +1,111 @@
+// Runs the code of the guide on kicking clients, and the advice on unconfirmed revocations.
+import { transformSync } from 'esbuild'
+import type { FastifyRequest } from 'fastify'
+import t, { type Test } from 'tap'
+import { MemoryNetwork } from '../../src/testing/engines/index.ts'
+import { findCodeBlock } from '../example/helpers.ts'
+import { connect } from '../helpers/client.ts'
+import { startRoute, startServer } from '../helpers/server.ts'
+import { gate, until } from '../helpers/until.ts'
+
+const LOGGED_OUT = { code: 4401, reason: 'logged out' }
+
+const { code } = transformSync(findCodeBlock('docs/guides/kicking-clients.md', 'logOut'), {
+  loader: 'ts'
+})
+// eslint-disable-next-line no-new-func -- the code is a block of the guide
+const addGuide = new Function('app', 'loginOf', 'sessions', `${code}; return logOut`)
+
+/** `afterCheck` runs when a session has been read, and can delay it like a slow database. */
+function createCluster (t: Test, afterCheck = async (): Promise<void> => {}) {
+  const network = new MemoryNetwork()
+  const active = new Set(['ann', 'bob'])
+  const loginOf = ({ headers: { cookie } }: FastifyRequest) => ({ user: cookie, session: cookie })
+  const sessions = {
+    async isActive (session: string) {
+      const isActive = active.has(session)
+      await afterCheck()
+      return isActive
+    },
+    endAll: async (user: string) => active.delete(user)
+  }
+
+  async function startNode () {
+    const engine = network.createEngine()
+    let logOut!: (user: string) => Promise<void>
+    const { app, url, logs } = await startServer(t, (app) => {
+      logOut = addGuide(app, loginOf, sessions)
+    }, { websock: { engine } })
+    async function connectAs (user: string) {
+      const client = await connect(t, url('/ws'), { headers: { cookie: user } })
+      await until(() => app.websock.presence(`user ${user}`).length > 0 && app.websock.ready())
+      return client
+    }
+    return { app, engine, logs, logOut, connectAs }
+  }
+  return { network, startNode }
+}
+
+void t.test('logOut closes a connection whose check is still running', async (t) => {
+  const database = gate()
+  const node = await createCluster(t, () => database.opened).startNode()
+  const ann = await node.connectAs('ann')
+  await node.logOut('ann')
+  database.open()
+  t.strictSame(await ann.closed, LOGGED_OUT)
+})
+
+void t.test("logOut on a new node closes only that user's connections", async (t) => {
+  const { startNode } = createCluster(t)
+  const node = await startNode()
+  const ann = await node.connectAs('ann')
+  await node.connectAs('bob')
+  const worker = await startNode()
+  await worker.logOut('ann')
+  t.strictSame(await ann.closed, LOGGED_OUT)
+  t.equal(node.app.websock.presence('user bob').length, 1)
+  t.strictSame([node.logs, worker.logs], [[], []])
+})
+
+void t.test('a node closes the connection after an outage in which it missed logOut', async (t) => {
+  const { network, startNode } = createCluster(t)
+  const [near, far] = [await startNode(), await startNode()]
+  const ann = await far.connectAs('ann')
+  network.goDown(far.engine)
+  await near.logOut('ann')
+  network.goUp(far.engine)
+  t.strictSame(await ann.closed, LOGGED_OUT)
+})
+
+void t.test('logOut without the broker closes local connections, and rejects', async (t) => {
+  const { network, startNode } = createCluster(t)
+  const node = await startNode()
+  const ann = await node.connectAs('ann')
+  network.goDown(node.engine)
+  await t.rejects(node.logOut('ann'), /unreachable/)
+  t.strictSame(await ann.closed, LOGGED_OUT)
+  network.goUp(node.engine)
+})
+
+void t.test('a subscriber outlives a revocation in an outage, and gets handleGap', async (t) => {
+  const network = new MemoryNetwork()
+  const engine = network.createEngine()
+  const near = await startServer(t, () => {}, { websock: { engine: network.createEngine() } })
+  const far = await startRoute(t, {
+    async init (_args, ws) {
+      ws.subscribe('board')
+      await ws.subscriptionReady('board')
+      return ws.push('subscribed')
+    },
+    handleGap: (_gap, _state, ws) => ws.push('gap')
+  }, {}, { websock: { engine } })
+  const member = await connect(t, far.url('/'))
+  await member.next()
+
+  network.goDown(engine)
+  await near.app.websock.revoke('board')
+  network.goUp(engine)
+  t.equal(await member.next(), 'gap')
+  near.app.websock.broadcast('board', 'still delivered')
+  t.equal(await member.next(), 'still delivered')
+})
