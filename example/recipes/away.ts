@@ -35,6 +35,8 @@ const say = procedure.mutation({
 /**
  * A chat with one room per connection. A client that reconnects puts its last position in the URL,
  * and receives the messages that it missed. For several rooms, see message-history.ts.
+ *
+ * Anyone can enter any room under any nick. In production, check both in `init`, before `follow`.
  */
 export const away: FastifyPluginAsyncTypebox = async (app) => {
   app.get('/ws/rooms/:id', {

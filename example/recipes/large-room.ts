@@ -11,7 +11,11 @@ const Summary = Type.Object({ count: Type.Integer(), nicks: Type.Array(Name) })
 
 const procedure = createProcedure<{ State: { nick: string }, TypeProvider: TypeBoxTypeProvider }>()
 
-/** Sends each room at most one presence summary per second, however many users come and go. */
+/**
+ * Sends each room at most one presence summary per second, however many users come and go.
+ *
+ * Anyone can watch any room under any nick. In production, authenticate, and authorize the join.
+ */
 export const largeRoom: FastifyPluginAsyncTypebox = async (app) => {
   // The name is unique to this process, so each client gets one summary and not one per process.
   const processId = randomUUID()
