@@ -1,0 +1,43 @@
+import t from 'tap'
+import { startPlugin } from './helpers.ts'
+
+const secret = 'a secret of more than 32 characters'
+const db = { query: async () => ({ rows: [] }) }
+
+/** The plugins with WebSocket routes, and the options that they need before the first client. */
+const PLUGINS: Record<string, object> = {
+  'answer/answer': {},
+  'chat/chat': {},
+  'chat/rooms': { hasHistory: true },
+  'connection-timer/connection-timer': {},
+  echo: {},
+  'gossip/gossip': { games: [] },
+  'inbox/server/inbox': { secret },
+  'kanban/server/kanban': { secret },
+  'protocols/json-rpc': {},
+  'protocols/mqtt': {},
+  'protocols/ocpp': {},
+  'recipes/auction': { db },
+  'recipes/auth': { secret },
+  'recipes/away': {},
+  'recipes/device-gateway': {},
+  'recipes/end-room': {},
+  'recipes/game-room': {},
+  'recipes/kick': {},
+  'recipes/large-room': {},
+  'recipes/message-history': {},
+  'recipes/push-from-http': {},
+  'recipes/resumable-response': {},
+  'recipes/streaming': {},
+  'recipes/takeover': {},
+  'recipes/takeover-postgres': { db },
+  'recipes/token-auth': {},
+  stream: {}
+}
+
+for (const [file, options] of Object.entries(PLUGINS)) {
+  void t.test(`example/${file}.ts starts without a warning`, async (t) => {
+    const { logs } = await startPlugin(t, file, { options })
+    t.strictSame(logs, [])
+  })
+}
