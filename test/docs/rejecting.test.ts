@@ -1,0 +1,299 @@
+// Runs each statement of "Rejecting a client" in the security checklist.
+import { createServer } from 'node:http'
+import type { FastifyReply, FastifyRequest, RouteOptions } from 'fastify'
+import t, { type Test } from 'tap'
+import websock, { createCaller, createProcedure, typed } from '../../src/index.ts'
+import { ask, connect, connectAndSend, refused } from '../helpers/client.ts'
+import {
+  buildApp, echo, listen, startServer, startUntyped, type App, type UntypedRoute
+} from '../helpers/server.ts'
+import { gate, turns, until } from '../helpers/until.ts'
+
+type Check = (ws: any) => unknown
+type Hook = (request: FastifyRequest, reply: FastifyReply) => Promise<unknown>
+
+const procedure = createProcedure<{ State: any }>()
+const REJECTED = [4401, 'rejected']
+
+function fail (): never {
+  throw Object.assign(new Error('Forbidden'), { statusCode: 403 })
+}
+
+/** Starts a route that records the messages which reach `handleIn`. */
+async function start (t: Test, callbacks: UntypedRoute['websocketHandler'], options = {}) {
+  const handled: unknown[] = []
+  const server = await startUntyped(t, {
+    schema: { websocket: { receive: typed(), send: typed(), answer: typed() } },
+    websocketOptions: options,
+    websocketHandler: { handleIn: (message) => { handled.push(message) }, ...callbacks }
+  })
+  const untilEnded = () => until(() => server.app.websock.connections.size === 0)
+  return { ...server, handled, untilEnded }
+}
+
+/** Resolves with whether a message is handled whose client closes right after sending it. */
+async function isHandled (t: Test, callbacks: UntypedRoute['websocketHandler']): Promise<boolean> {
+  const { url, handled, untilEnded } = await start(t, callbacks)
+  const client = await connectAndSend(t, url('/'), { n: 1 })
+  client.close()
+  await client.closed
+  await untilEnded()
+  return handled.length > 0
+}
+
+const untilAborted = (signal: AbortSignal) => until(() => signal.aborted)
+
+// Hooks
+
+const startWithHook = (t: Test, preHandler: Hook) =>
+  startServer(t, (app) => { app.get('/', { preHandler, websocketHandler: echo }) })
+
+void t.test('a hook rejects by throwing, or by returning its reply', async (t) => {
+  const throwing = await startWithHook(t, async () => fail())
+  t.equal((await refused(throwing.url('/'))).status, 403)
+  const sending = await startWithHook(t, async (_request, reply) => reply.code(401).send())
+  t.equal((await refused(sending.url('/'))).status, 401)
+})
+
+void t.test('a hook does not reject by returning false, or by a late reply', async (t) => {
+  const returning = await startWithHook(t, async () => false)
+  t.equal(await ask(t, returning.url('/'), 'in'), 'in')
+
+  const lookup = gate()
+  const late = await startWithHook(t, async (_request, reply) => {
+    void lookup.opened.then(() => { reply.code(401).send() })
+  })
+  const client = await connect(t, late.url('/'))
+  lookup.open()
+  t.equal(await client.ask('in'), 'in')
+})
+
+// init and guard
+
+const INITS: Record<string, readonly [check: Check, accepts: boolean]> = {
+  throws: [fail, false],
+  'returns ws.stop': [(ws) => ws.stop('normal', REJECTED), false],
+  'returns nothing': [() => {}, true],
+  'returns ws.push': [(ws) => ws.push({ error: 'unauthorized' }), true],
+  'does not return its ws.stop': [(ws) => { ws.stop('normal', REJECTED) }, true],
+  'returns because the client has left': [({ signal }) => untilAborted(signal), true],
+  'catches the error of ws.ask': [(ws) => ws.ask({ event: 'token' }).catch(() => {}), true],
+  'returns ws.stop because the client has left': [
+    (ws) => untilAborted(ws.signal).then(() => ws.stop('normal', REJECTED)), false
+  ]
+}
+
+for (const [name, [check, accepts]] of Object.entries(INITS)) {
+  void t.test(`an init that ${name} ${accepts ? 'accepts' : 'rejects'} the client`, async (t) => {
+    t.equal(await isHandled(t, { init: (_args, ws) => check(ws) }), accepts)
+  })
+}
+
+const GUARDS: Record<string, readonly [check: Check, accepts: boolean]> = {
+  throws: [fail, false],
+  'returns ws.stop': [(ws) => ws.stop('normal', REJECTED), false],
+  'returns ws.push': [(ws) => ws.push({ error: 'forbidden' }), false],
+  'calls ws.send': [(ws) => { ws.send({ error: 'forbidden' }) }, true],
+  'does not return its ws.stop': [(ws) => { ws.stop('normal', REJECTED) }, true]
+}
+
+for (const [name, [check, accepts]] of Object.entries(GUARDS)) {
+  void t.test(`a guard that ${name} ${accepts ? 'accepts' : 'rejects'} the message`, async (t) => {
+    const guard = (_message: unknown, _state: unknown, ws: unknown) => check(ws)
+    t.equal(await isHandled(t, { guard }), accepts)
+  })
+}
+
+const AFTER_SUBSCRIBING: Record<string, readonly [end: Check, delivers: boolean]> = {
+  'a stop with 4401': [(ws) => ws.stop('normal', REJECTED), false],
+  'a stop with 1000': [(ws) => ws.stop('normal'), true],
+  'ws.unsubscribe': [(ws) => { ws.unsubscribe('board') }, true],
+  revoke: [(ws) => ws.server.websock.revoke('board'), true]
+}
+
+for (const [name, [end, delivers]] of Object.entries(AFTER_SUBSCRIBING)) {
+  void t.test(`${name} ${delivers ? 'delivers' : 'drops'} the buffered broadcasts`, async (t) => {
+    const [checking, checked] = [gate(), gate()]
+    const { app, url } = await start(t, {
+      async init (_args, ws) {
+        ws.subscribe('board')
+        checking.open()
+        await checked.opened
+        return await end(ws)
+      },
+      handleIn: (_message, _state, ws) => ws.stop('normal')
+    })
+    const client = await connectAndSend(t, url('/'), { n: 1 })
+    await checking.opened
+    app.websock.broadcast('board', { secret: 1 })
+    checked.open()
+    await client.closed
+    t.strictSame(client.received, delivers ? ['{"secret":1}'] : [])
+  })
+}
+
+// Middleware
+
+/** Returns a mutation behind this middleware, and the inputs with which its handler has run. */
+function protect (middleware: (call: any) => unknown, definition = {}) {
+  const saved: unknown[] = []
+  const save = procedure.use(async (_input, call) => { await middleware(call) }).mutation({
+    ...definition,
+    input: typed(),
+    handler (input) { saved.push(input) }
+  })
+  return { save, saved }
+}
+
+void t.test('a middleware rejects by throwing', async (t) => {
+  const { save, saved } = protect(fail)
+  const { url } = await start(t, { procedures: { save } })
+  const client = await connect(t, url('/'))
+  const reply = await client.askJson({ $call: 'save', input: 1, ref: 'a' })
+  t.hasStrict(reply, { error: { statusCode: 403 } })
+  t.strictSame(saved, [])
+})
+
+void t.test('a middleware that returns after ref.close accepts the call', async (t) => {
+  const { save, saved } = protect(({ state }) => state.ref.close(...REJECTED))
+  const { url, untilEnded } = await start(t, {
+    init: (_args, ws) => ws.ok({ ref: ws.ref }), procedures: { save }
+  })
+  const client = await connectAndSend(t, url('/'), { $call: 'save', input: 1, ref: 'a' })
+  t.equal((await client.closed).code, 4401)
+  await untilEnded()
+  t.strictSame(saved, [1])
+})
+
+void t.test('a middleware that closes call.ws accepts the call of a caller', async (t) => {
+  const { save, saved } = protect(({ ws }) => ws?.close(...REJECTED))
+  const { app } = await start(t, {})
+  await createCaller({ save }, { server: app, state: {} }).save(1)
+  t.strictSame(saved, [1])
+})
+
+void t.test('a concurrent mutation and its middleware can start after closeAt', async (t) => {
+  const slow = gate()
+  const expiresAt = Date.now() + 3_600_000
+  const steps: string[] = []
+  const { save, saved } = protect(() => {
+    steps.push(Date.now() < expiresAt ? 'in time' : 'expired')
+    return slow.opened
+  }, { concurrent: true })
+  let guarded = 0
+  const { url, untilEnded } = await start(t, {
+    init: (_args, ws) => ws.closeAt(expiresAt, 4403),
+    guard () { guarded++ },
+    procedures: { save }
+  }, { maxConcurrentCalls: 1 })
+  const calls = [1, 2].map((input) => ({ $call: 'save', input, ref: `${input}` }))
+  const client = await connectAndSend(t, url('/'), ...calls)
+  await until(() => guarded === 2 && steps.length === 1)
+  client.close()
+  await client.closed
+
+  const { now } = Date
+  t.teardown(() => { Date.now = now })
+  Date.now = () => now() + 3_600_000
+  slow.open()
+  await untilEnded()
+  t.strictSame([steps, saved], [['in time', 'expired'], [1, 2]])
+})
+
+// Kicks
+
+/** Runs `kick` while the client's second message is queued, and returns the handled messages. */
+async function handledAfter (t: Test, kick: (ws: any, leave: () => Promise<void>) => unknown) {
+  const handled: number[] = []
+  const kicked = gate()
+  let context: any
+  const { url, untilEnded } = await start(t, {
+    init (_args, ws) { ws.subscribe('board') },
+    async handleIn ({ n }, _state, ws) {
+      handled.push(n)
+      context = ws
+      await kicked.opened
+    },
+    handleInfo: (_info, _state, ws) => ws.stop('normal', REJECTED)
+  })
+  const client = await connectAndSend(t, url('/'), { n: 1 }, { n: 2 })
+  await until(() => context !== undefined)
+  async function leave (): Promise<void> {
+    client.close()
+    await untilAborted(context.signal)
+  }
+  await kick(context, leave)
+  await turns()
+  await leave()
+  kicked.open()
+  await untilEnded()
+  return handled
+}
+
+void t.test('ref.close drops queued messages only while the client is connected', async (t) => {
+  t.strictSame(await handledAfter(t, ({ ref }) => ref.close(...REJECTED)), [1])
+  t.strictSame(await handledAfter(t, async ({ ref }, leave) => {
+    await leave()
+    ref.close(...REJECTED)
+  }), [1, 2])
+})
+
+void t.test('an info and a revocation drop no queued message', async (t) => {
+  t.strictSame(await handledAfter(t, ({ ref }) => ref.post('banned')), [1, 2])
+  t.strictSame(await handledAfter(t, ({ server }) => server.websock.revoke('board')), [1, 2])
+})
+
+void t.test('setState(undefined) keeps the state', async (t) => {
+  const { url } = await start(t, {
+    init: (_args, ws) => ws.ok({ user: 'ann' }),
+    procedures: {
+      logOut: procedure.mutation({ handler: (_input, { setState }) => setState(undefined) }),
+      whoami: procedure.query({ handler: (_input, { state }) => state.user })
+    }
+  })
+  const client = await connect(t, url('/'))
+  await client.ask({ $call: 'logOut', ref: 'a' })
+  t.strictSame(await client.askJson({ $call: 'whoami', ref: 'b' }), { $reply: 'b', result: 'ann' })
+})
+
+// Checks of HTTP routes
+
+function wrapHandlers (app: App): void {
+  app.addHook('onRoute', (route: RouteOptions) => { route.handler = async () => fail() })
+}
+
+void t.test('upgrades skip a wrapper of handler that is added before the plugin', async (t) => {
+  const { app } = buildApp(t)
+  wrapHandlers(app)
+  await app.register(websock)
+  app.get('/', { websocketHandler: echo })
+  const before = await listen(app)
+  t.equal(await ask(t, before.url('/'), 'in'), 'in')
+
+  const after = await startServer(t, (app) => {
+    wrapHandlers(app)
+    app.get('/', { websocketHandler: echo })
+  })
+  t.equal((await refused(after.url('/'))).status, 403)
+})
+
+void t.test("upgrades skip a serverFactory's request listener", async (t) => {
+  const serverFactory = () => createServer((_request, response) => response.writeHead(401).end())
+  const { url } = await startServer(t, (app) => {
+    app.get('/', { websocketHandler: echo })
+  }, { fastify: { serverFactory } })
+  t.equal(await ask(t, url('/'), 'in'), 'in')
+})
+
+void t.test('upgrades skip preSerialization, and a hook that exempts hidden routes', async (t) => {
+  const { app, url } = await startServer(t, (app) => {
+    app.addHook('preSerialization', async () => fail())
+    app.addHook('onRequest', async ({ routeOptions: { schema } }) => {
+      if ((schema as { hide?: boolean } | undefined)?.hide !== true) fail()
+    })
+    app.get('/', { websocketHandler: echo })
+    app.get('/http', async () => 'in')
+  })
+  t.equal((await app.inject('/http')).statusCode, 403)
+  t.equal(await ask(t, url('/'), 'in'), 'in')
+})
