@@ -1,4 +1,5 @@
 // Runs each statement of "Rejecting a client" in the security checklist.
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { createServer } from 'node:http'
 import type { FastifyReply, FastifyRequest, RouteOptions } from 'fastify'
 import t, { type Test } from 'tap'
@@ -13,6 +14,7 @@ type Check = (ws: any) => unknown
 type Hook = (request: FastifyRequest, reply: FastifyReply) => Promise<unknown>
 
 const procedure = createProcedure<{ State: any }>()
+const CLOSE_CHANNEL = 'fastify-websock:connection:close'
 const REJECTED = [4401, 'rejected']
 
 function fail (): never {
@@ -27,8 +29,11 @@ async function start (t: Test, callbacks: UntypedRoute['websocketHandler'], opti
     websocketOptions: options,
     websocketHandler: { handleIn: (message) => { handled.push(message) }, ...callbacks }
   })
-  const untilEnded = () => until(() => server.app.websock.connections.size === 0)
-  return { ...server, handled, untilEnded }
+  // Unlike the client's close, this event follows the last queued message.
+  const ended = gate()
+  subscribe(CLOSE_CHANNEL, ended.open)
+  t.teardown(() => unsubscribe(CLOSE_CHANNEL, ended.open))
+  return { ...server, handled, untilEnded: () => ended.opened }
 }
 
 /** Resolves with whether a message is handled whose client closes right after sending it. */
