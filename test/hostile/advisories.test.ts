@@ -1,7 +1,7 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import t from 'tap'
 import { connect, type Client } from '../helpers/client.ts'
-import { connectRaw, handshake, openRaw, wireUntilClose } from '../helpers/raw.ts'
+import { connectRaw, handshake, openRaw, wireUntilClose, type RawClient } from '../helpers/raw.ts'
 import { echo, startRoute, startServer } from '../helpers/server.ts'
 import { gate } from '../helpers/until.ts'
 import { VIOLATIONS } from './violations.ts'
@@ -68,31 +68,47 @@ void t.test('CVE-2021-32640, CVE-2020-7662, GHSA-5v72-xg48-5rpm: long headers', 
   const server = await startRoute(t, echo, { subprotocols: ['b'], compress: true }, {
     fastify: { http: { maxHeaderSize: 131_072 } } as never
   })
-  const [PROTOCOL, EXTENSIONS] = ['Sec-WebSocket-Protocol', 'Sec-WebSocket-Extensions']
-  for (const [name, value, status] of [
-    [PROTOCOL, `b${' '.repeat(100_000)}x`, 400],
-    [PROTOCOL, `${' ,'.repeat(50_000)}b`, 101],
-    [EXTENSIONS, `a; b="${'\\c'.repeat(50_000)}`, 400],
-    [EXTENSIONS, `a${' '.repeat(100_000)}b`, 400],
-    ['Origin', `http://${'a.'.repeat(50_000)}example`, 403],
-    ...[
-      'constructor', '__proto__', 'toString; constructor=1', 'permessage-deflate; __proto__',
-      'permessage-deflate; constructor'
-    ].map((value) => [EXTENSIONS, value, 101] as const)
-  ] as const) {
+  /** Also returns the CPU time of the handshake in ms. The server runs in this process. */
+  const send = async (name: string, value: string): Promise<{ raw: RawClient, cpuMs: number }> => {
     const raw = await connectRaw(t, server.port)
-    // The server runs in this process, and CPU time does not depend on the machine's load.
     const before = process.cpuUsage()
     raw.write(handshake('/', { [name]: value }))
     await raw.until((client) => client.text.includes('\r\n\r\n'))
     const { user, system } = process.cpuUsage(before)
-    const label = `${name}: ${value.slice(0, 40)} took ${(user + system) / 1000} ms`
-    t.equal(raw.status, status, label)
-    t.notMatch(raw.text, /\r\nsec-websocket-extensions:/i)
-    // Quadratic time would be many seconds.
-    t.ok(user + system < 2_000_000, label)
     raw.socket.destroy()
+    return { raw, cpuMs: (user + system) / 1000 }
   }
+  const assertAnswer = async (name: string, value: string, status: number): Promise<void> => {
+    const { raw } = await send(name, value)
+    t.equal(raw.status, status, `${name}: ${value.slice(0, 40)}`)
+    t.notMatch(raw.text, /\r\nsec-websocket-extensions:/i)
+  }
+  /** The lowest of several times, because a garbage collection may add to any one of them. */
+  const bestCpuMs = async (name: string, value: string): Promise<number> => {
+    const times: number[] = []
+    while (times.length < 5) times.push((await send(name, value)).cpuMs)
+    return Math.min(...times)
+  }
+
+  const [PROTOCOL, EXTENSIONS] = ['Sec-WebSocket-Protocol', 'Sec-WebSocket-Extensions']
+  const headers: Array<[name: string, build: (length: number) => string, status: number]> = [
+    [PROTOCOL, (length) => `b${' '.repeat(length)}x`, 400],
+    [PROTOCOL, (length) => `${' ,'.repeat(length / 2)}b`, 101],
+    [EXTENSIONS, (length) => `a; b="${'\\c'.repeat(length / 2)}`, 400],
+    [EXTENSIONS, (length) => `a${' '.repeat(length)}b`, 400],
+    ['Origin', (length) => `http://${'a.'.repeat(length / 2)}example`, 403]
+  ]
+  for (const [name, build, status] of headers) {
+    await assertAnswer(name, build(100_000), status)
+    const shortMs = await bestCpuMs(name, build(1_000))
+    const longMs = await bestCpuMs(name, build(100_000))
+    // Linear time makes it at most 100 times as long, and quadratic time thousands of times.
+    t.ok(longMs < 300 * shortMs, `${longMs} ms for 100,000 characters, ${shortMs} ms for 1,000`)
+  }
+  for (const value of [
+    'constructor', '__proto__', 'toString; constructor=1', 'permessage-deflate; __proto__',
+    'permessage-deflate; constructor'
+  ]) await assertAnswer(EXTENSIONS, value, 101)
 })
 
 void t.test('CVE-2026-3635, CVE-2026-16732: ignores untrusted proxy headers', async (t) => {

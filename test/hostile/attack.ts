@@ -18,8 +18,8 @@ export interface Report {
   readonly results: readonly Result[]
   readonly seconds: number
   readonly bystander: BystanderReport
-  /** Only for a server that this process started: its peak load, and its leftover sockets. */
-  readonly server?: Load & { readonly sockets: number }
+  /** Only for a server that this process started: its peak load, leftover sockets and CPU time. */
+  readonly server?: Load & Omit<ServerReport, 'load'>
 }
 
 type OnResult = (result: Result, one: Case) => void
@@ -53,13 +53,13 @@ export async function attackChild (
   }, cases, onResult)
   // The sockets of all cases must be gone.
   const deadline = performance.now() + HANG_TIMEOUT_MS
-  let { sockets } = await ask()
+  let { sockets, cpuMs } = await ask()
   while (sockets > 0 && performance.now() < deadline) {
     await later(50)
-    ;({ sockets } = await ask())
+    ;({ sockets, cpuMs } = await ask())
   }
   server.child.disconnect()
-  return { ...report, server: { ...peak, sockets } }
+  return { ...report, server: { ...peak, sockets, cpuMs } }
 }
 
 /** Runs the cases against the server at a URL. */

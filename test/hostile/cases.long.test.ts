@@ -8,8 +8,8 @@ import { GROUPS } from './suite.ts'
 
 const root = resolve(__dirname, '../..')
 const MIB = 1024 * 1024
-/** The most CPU time that the server may use without returning to the event loop. */
-const MAX_BUSY_MS = 3000
+/** The share of its CPU time that the server may use without returning to the event loop. */
+const MAX_BUSY_SHARE = 0.25
 
 const TITLE = 'hostile peers receive the expected responses while other clients are served'
 
@@ -29,10 +29,11 @@ void t.test(TITLE, { timeout: 280_000 }, async (t) => {
   t.equal(bystander.closed, undefined, 'the bystander stays connected')
   t.ok(bystander.sent > 100, `the bystander sends ${bystander.sent} messages`)
   t.equal(bystander.echoed, bystander.sent, 'the bystander gets each echo')
-  const { rss = NaN, external = NaN, busyMs = NaN, sockets } = server ?? {}
+  const { rss = NaN, external = NaN, busyMs = NaN, cpuMs = NaN, sockets } = server ?? {}
   t.ok(rss < 64 * MIB, `the server's memory grows by ${(rss / MIB).toFixed(1)} MiB at most`)
   t.ok(external < 64 * MIB, `and outside of the heap by ${(external / MIB).toFixed(1)} MiB`)
-  t.ok(busyMs < MAX_BUSY_MS, `it computes for ${busyMs.toFixed(0)} ms at most before it reads on`)
+  const busy = `${busyMs.toFixed(0)} of ${cpuMs.toFixed(0)} ms`
+  t.ok(busyMs < MAX_BUSY_SHARE * cpuMs, `it computes for at most ${busy} before it reads on`)
   t.equal(sockets, 0, 'no socket is left')
 })
 

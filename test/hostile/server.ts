@@ -19,7 +19,12 @@ export interface Load {
 /** Sent to the parent process at startup. */
 export type Ports = Readonly<Record<Endpoint, number>>
 /** Sent to the parent process on request. `load` is the peak since the previous request. */
-export interface ServerReport { readonly load: Load, readonly sockets: number }
+export interface ServerReport {
+  readonly load: Load
+  readonly sockets: number
+  /** The CPU time of the process so far. */
+  readonly cpuMs: number
+}
 
 const SHORT_TIMEOUT_MS = 500
 const GC_THRESHOLD_BYTES = 32 * 1024 * 1024
@@ -111,21 +116,26 @@ async function main (kind: ServerKind): Promise<void> {
   // Not an interval: a collection can outlast it, and would then run in every event loop turn.
   // Node accepts one connection per turn, so each peer of a crowd would wait for a collection.
   const sampler = setTimeout(() => {
-    const { user, system } = process.cpuUsage(before)
-    load = max(load, growth(start, (user + system) / 1000))
+    load = max(load, growth(start, cpuMsSince(before)))
     before = process.cpuUsage()
     sampler.refresh()
   }, 50)
   process.on('message', async () => {
     const counts = await Promise.all(servers.map((server) => new Promise<number>((resolve) =>
       server.getConnections((_error, count) => resolve(count)))))
-    send('report', { load, sockets: counts.reduce((a, b) => a + b) })
+    const sockets = counts.reduce((a, b) => a + b)
+    send('report', { load, sockets, cpuMs: cpuMsSince() })
     load = growth(start, 0)
   })
   process.on('disconnect', () => process.exit())
   const ports = Object.fromEntries(ENDPOINTS.map((endpoint, i) =>
     [endpoint, (servers[i]?.address() as AddressInfo).port]))
   send('ready', ports)
+}
+
+function cpuMsSince (before?: NodeJS.CpuUsage): number {
+  const { user, system } = process.cpuUsage(before)
+  return (user + system) / 1000
 }
 
 function send (type: string, value: unknown): void { process.send?.({ type, value }) }
