@@ -1,11 +1,19 @@
-// Real slow links, paused servers and rate limits must not end a healthy connection.
-import { once } from 'node:events'
-import { connect as connectTcp, createServer, type AddressInfo } from 'node:net'
-import t from 'tap'
+// Slow links, paused servers and rate limits must not end a healthy connection.
+// The sockets are real. The clock is frozen, and moves only when nothing is in transit.
+import type { Socket } from 'node:net'
+import { WebSocket } from 'ws'
 import { typed, type WebsockOptions } from '../../src/index.ts'
 import { readPage } from '../docs/pages.ts'
-import { startRoute, startUntyped, type Teardown } from '../helpers/server.ts'
-import { connect, defer, startScripted, until, type Message } from './helpers.ts'
+import { startProxy } from '../helpers/proxy.ts'
+import { startRoute, startUntyped, type App } from '../helpers/server.ts'
+import { until } from '../helpers/until.ts'
+import { test } from '../pubsub/frozen-clock.ts'
+import { connect, startScripted, until as untilStatus } from './helpers.ts'
+import { replace, track } from './simulation.ts'
+
+const STEP_MS = 10
+/** The speed of a slow link: 5 MB per second. */
+const BYTES_PER_MS = 5000
 
 /** Returns the first options of the plugin or of a route that a page shows in several lines. */
 function optionsOf (page: string): WebsockOptions {
@@ -15,31 +23,27 @@ function optionsOf (page: string): WebsockOptions {
   return new Function(`return ${literal}`)() as WebsockOptions
 }
 
-/** Starts a proxy that carries this many bytes per millisecond in each direction. */
-async function startSlowProxy (t: Teardown, port: number, bytesPerMs: number): Promise<string> {
-  const server = createServer({ highWaterMark: 65_536 }, (client) => {
-    const target = connectTcp(port, '127.0.0.1')
-    for (const [from, to] of [[client, target], [target, client]] as const) {
-      from.on('data', (bytes) => {
-        to.write(bytes)
-        from.pause()
-        setTimeout(() => from.resume(), bytes.length / bytesPerMs)
-      })
-    }
-    for (const socket of [client, target]) {
-      socket.on('error', () => {}).on('close', () => {
-        client.destroy()
-        target.destroy()
-      })
-    }
-  }).listen(0, '127.0.0.1')
-  await once(server, 'listening')
-  t.teardown(() => server.close())
-  return `ws://127.0.0.1:${(server.address() as AddressInfo).port}/`
+/** Observes both ends of the latest connection of a client that uses the returned `WebSocket`. */
+function watchLink (app: App) {
+  let serverEnd: Socket
+  let clientEnd: Socket
+  app.server.on('connection', (socket: Socket) => { serverEnd = socket })
+  const untilRead = (from: Socket, to: Socket): Promise<void> =>
+    until(() => to.destroyed || to.bytesRead === from.bytesWritten)
+  return {
+    WebSocket: class extends WebSocket {
+      constructor (url: string) {
+        super(url)
+        this.on('upgrade', ({ socket }) => { clientEnd = socket })
+      }
+    },
+    untilServerHasRead: () => untilRead(clientEnd, serverEnd),
+    untilClientHasRead: () => untilRead(serverEnd, clientEnd)
+  }
 }
 
 for (const page of ['docs/deployment/security.md', 'docs/deployment/graceful-shutdown.md']) {
-  void t.test(`a backlog needs one connection with the options of ${page}`, async (t) => {
+  test(`a backlog needs one connection with the options of ${page}`, async (t, clock) => {
     const websock = optionsOf(page)
     t.ok(Object.keys(websock).length > 0)
     const received: number[] = []
@@ -55,57 +59,106 @@ for (const page of ['docs/deployment/security.md', 'docs/deployment/graceful-shu
       }
     }, { websock })
 
-    const client = connect(t, server.url('/'))
+    const link = watchLink(server.app)
+    const client = connect(t, server.url('/'), { WebSocket: link.WebSocket })
     for (let n = 0; n < 130; n++) client.send({ event: 'reading', n, text: 'x'.repeat(400) })
-    await client.request({ event: 'last', n: 130 }, { timeoutMs: 60_000 })
+    const last = track(client.request({ event: 'last', n: 130 }))
+    await untilStatus(client, 'open')
+    while (last.status === 'pending') {
+      await link.untilServerHasRead()
+      await link.untilClientHasRead()
+      await clock.advance(STEP_MS)
+    }
+    t.equal(last.status, 'resolved')
     t.strictSame(received, [...Array(131).keys()])
     t.equal(connections, 1)
   })
 }
 
-void t.test('a server that has paused reading does not count as dead', async (t) => {
-  const { url } = await startRoute(t, {
+test('a server that has paused reading does not count as dead', async (t, clock) => {
+  const pauseMs = 3000
+  let isPaused = false
+  const { app, url } = await startRoute(t, {
     handleIn (_message, _state, ws) {
       ws.pause()
-      ws.postAfter('resume', 3000)
+      ws.postAfter('resume', pauseMs)
+      isPaused = true
     },
     handleInfo (_info, _state, ws) {
       ws.resume()
       return ws.push('{"event":"resumed"}')
     }
   }, { heartbeatIntervalMs: 1000 })
-  const client = connect(t, url('/'), { ping: { intervalMs: 50, timeoutMs: 1500 } })
-  const resumed = defer<Message>('message')
-  client.on('resumed', resumed.resolve)
-  await until(client, 'open')
+  const link = watchLink(app)
+  const ping = { intervalMs: 50, timeoutMs: 1500 }
+  const client = connect(t, url('/'), { ping, WebSocket: link.WebSocket })
+  const events: string[] = []
+  await untilStatus(client, 'open')
+  client.on('resumed', () => { events.push('resumed') })
+  client.subscribe(({ status }) => { events.push(status) })
   // A paused server sends pongs only to a client that has pinged before.
   client.wake()
   client.send({ event: 'pause' })
-  await resumed.promise
-  t.equal(client.getSnapshot().status, 'open')
+  await until(() => isPaused)
+
+  for (let passedMs = 0; passedMs < pauseMs; passedMs += STEP_MS) {
+    await link.untilClientHasRead()
+    await clock.advance(STEP_MS)
+  }
+  await until(() => events.length > 1)
+  t.strictSame(events, ['open', 'resumed'])
 })
 
-void t.test('a ping that waits behind an upload does not time out', async (t) => {
+test('a ping that waits behind an upload does not time out', async (t, clock) => {
   const server = await startScripted(t)
-  const url = await startSlowProxy(t, server.port, 5000)
-  const client = connect(t, url, {
+  const proxy = await startProxy(t, server.port)
+  const client = connect(t, `ws://127.0.0.1:${proxy.port}/`, {
     ping: { message: () => ({ event: 'ask' }), intervalMs: 100, timeoutMs: 300 }
   })
-  await until(client, 'open')
-  // 6 MB at 5 MB per second.
-  for (let n = 0; n < 6; n++) client.send({ event: 'n', n, text: 'x'.repeat(1_000_000) })
-  await client.request({ event: 'ask', n: 6 }, { timeoutMs: 60_000 })
+  await untilStatus(client, 'open')
+
+  const finishUpload = proxy.pause()
+  const text = 'x'.repeat(1_000_000)
+  for (let n = 0; n < 6; n++) client.send({ event: 'n', n, text })
+  await clock.advance(6 * text.length / BYTES_PER_MS)
+  finishUpload()
+  t.equal(client.getSnapshot().status, 'open')
+
+  await client.request({ event: 'ask', n: 6 })
+  t.strictSame(server.received.map(({ n }) => n ?? 'ping'), [0, 1, 2, 3, 4, 5, 'ping', 6])
   t.equal(server.upgrades, 1)
 })
 
-void t.test('a download that outlasts the ping timeout arrives eventually', async (t) => {
-  const server = await startScripted(t, ({ socket }) =>
-    socket.send(JSON.stringify({ event: 'snapshot', text: 'x'.repeat(2_000_000) })))
-  const url = await startSlowProxy(t, server.port, 5000)
+test('a download that outlasts the ping timeout arrives eventually', async (t, clock) => {
+  // A random backoff could be so short that the frozen clock leaves its timer real.
+  replace(t, Math, 'random', () => 0.5)
+  const text = 'x'.repeat(2_000_000)
+  let finishDownload = (): void => {}
+  const server = await startScripted(t, ({ socket, request }) => {
+    // Holds back the snapshot, and the pongs that follow it.
+    request.socket.cork()
+    finishDownload = () => request.socket.uncork()
+    socket.send(JSON.stringify({ event: 'snapshot', text }))
+  })
   const ping = { message: () => ({ event: 'ask' }), intervalMs: 50, timeoutMs: 50 }
-  const client = connect(t, url, { ping })
-  const snapshot = defer<Message>('snapshot')
-  client.on('snapshot', snapshot.resolve)
-  await snapshot.promise
+  const client = connect(t, server.url, { ping })
+  let hasSnapshot = false
+  client.on('snapshot', () => { hasSnapshot = true })
+  const status = (): string => client.getSnapshot().status
+
+  async function outlastsDownload (): Promise<boolean> {
+    await untilStatus(client, 'open')
+    for (let bytes = 0; bytes < text.length; bytes += STEP_MS * BYTES_PER_MS) {
+      await clock.advance(STEP_MS)
+      if (status() !== 'open') return false
+    }
+    return true
+  }
+  while (!await outlastsDownload()) {
+    if (server.upgrades === 10) throw new Error('no connection lasts long enough')
+    await clock.runUntil(() => status() !== 'waiting')
+  }
+  finishDownload()
+  await until(() => hasSnapshot)
   t.ok(server.upgrades > 1)
 })
