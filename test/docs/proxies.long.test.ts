@@ -3,7 +3,6 @@ import { once } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as later } from 'node:timers/promises'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import t, { type Test } from 'tap'
@@ -12,13 +11,15 @@ import websock from '../../src/index.ts'
 import { findFreePort } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { connect, type Client } from '../helpers/client.ts'
-import { buildApp, startServer, type App } from '../helpers/server.ts'
-import { until } from '../helpers/until.ts'
+import { buildApp, startServer } from '../helpers/server.ts'
+import { gate, until } from '../helpers/until.ts'
 import { readPage, ROOT } from './pages.ts'
 
 const page = readPage('docs/deployment/reverse-proxies.md')
 
 const CLIENTS = 30
+/** The test decides when a shutdown ends, so no timeout may. */
+const PATIENT = { closeTimeoutMs: 60_000, terminateTimeoutMs: 60_000, drain: { timeoutMs: 60_000 } }
 
 interface Proxy {
   readonly name: string
@@ -63,41 +64,62 @@ for (const proxy of PROXIES) {
   void t.test(`clients behind ${name} survive a rolling restart`, {
     skip: skipWithout(name)
   }, async (t) => {
-    const start = async (port: number): Promise<App> => {
-      const { app } = buildApp(t)
-      await app.register(websock)
-      // While it shuts down, it responds with 503.
-      app.get('/', { websocketHandler: { terminate: () => later(200) } })
-      await app.listen({ port })
-      return app
-    }
     const ports = [await findFreePort(), await findFreePort()] as const
-    const apps = [await start(ports[0]), await start(ports[1])]
+    const nodes = [await startNode(t, ports[0]), await startNode(t, ports[1])]
     const url = `ws://127.0.0.1:${await startProxy(t, proxy, ports)}/`
     const seen = new Set<number | string>()
-    const open = new Set<WebSocket>()
+    /** The port of the node that serves each open socket. */
+    const servedBy = new Map<WebSocket, number>()
     let isOver = false
     t.teardown(() => { isOver = true })
     const stay = (): void => {
       const socket = new WebSocket(url)
-      socket.on('open', () => open.add(socket)).on('error', ({ message }) => seen.add(message))
+      socket.on('message', (port) => servedBy.set(socket, Number(String(port))))
+      socket.on('error', ({ message }) => seen.add(message))
       socket.on('close', (code) => {
-        open.delete(socket)
+        servedBy.delete(socket)
         if (isOver) return
         seen.add(code)
         setTimeout(stay, 10)
       })
     }
+    const countClientsOf = (port: number): number =>
+      [...servedBy.values()].filter((each) => each === port).length
     for (let i = 0; i < CLIENTS; i++) stay()
-    for (const i of [0, 1, 0, 1] as const) {
-      await until(() => open.size === CLIENTS, 'all clients are connected')
-      await apps[i]?.close()
-      await later(200)
-      apps[i] = await start(ports[i])
+    await until(() => servedBy.size === CLIENTS, 'all clients are connected')
+
+    for (const [index, other] of [[0, 1], [1, 0], [0, 1], [1, 0]] as const) {
+      const { app, finishShutdown } = nodes[index]!
+      const closed = app.close()
+      // Until its shutdown ends, the node responds with 503.
+      await until(() => countClientsOf(ports[other]) === CLIENTS, 'all clients have moved')
+      finishShutdown()
+      await closed
+      // Now it refuses connections. The proxy tries it first for one of two new clients.
+      for (const client of [await connect(t, url), await connect(t, url)]) {
+        t.equal(await client.next(), `${ports[other]}`)
+        client.close()
+      }
+      nodes[index] = await startNode(t, ports[index])
     }
-    await until(() => open.size === CLIENTS, 'all clients are connected')
     t.strictSame([...seen], [1012])
   })
+}
+
+/** Starts an app that greets each client with its port. Its shutdown waits for `finishShutdown`. */
+async function startNode (t: Test, port: number) {
+  const { app } = buildApp(t)
+  const shutdown = gate()
+  t.teardown(shutdown.open)
+  await app.register(websock, PATIENT)
+  app.get('/', {
+    websocketHandler: {
+      init: (_args, ws) => ws.push(`${port}`, {}),
+      terminate: () => shutdown.opened
+    }
+  })
+  await app.listen({ port, host: '127.0.0.1' })
+  return { app, finishShutdown: shutdown.open }
 }
 
 /** Starts a proxy with the page's configuration in front of two ports, and returns its port. */
