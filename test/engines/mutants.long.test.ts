@@ -9,6 +9,7 @@ import { skipWithout } from '../helpers/browser.ts'
 import { natsHarness, redisHarness } from '../helpers/engines.ts'
 import { connectAdmin, REDIS_CLIENTS } from '../helpers/redis-clients.ts'
 import type { Teardown } from '../helpers/server.ts'
+import { withFakeClock } from './frozen-broker.ts'
 
 /**
  * Mutation tests for the conformance suite. Each entry is a fault, a pattern for the name of the
@@ -125,7 +126,7 @@ const IN_MEMORY: Mutants = {
   'does not stop': [/the listener is not called after it/, () => ({ stop: async () => {} })]
 }
 
-const OVER_REDIS: Mutants = {
+const OVER_FROZEN_REDIS: Mutants = {
   'does not detect an unresponsive broker': [
     /calls down within 10 s after the broker freezes/, (engine) => withListener(engine, (to) => ({
       down (reason, ms) { if (!/does not answer/.test(String(reason))) to.down(reason, ms) }
@@ -134,7 +135,10 @@ const OVER_REDIS: Mutants = {
   'does not report how long the broker was silent': [
     /calls down within 10 s after the broker freezes/,
     (engine) => withListener(engine, (to) => ({ down: (reason) => to.down(reason) }))
-  ],
+  ]
+}
+
+const OVER_REDIS: Mutants = {
   'never settles calls that are pending when the broker goes': [
     /calls that are pending when the broker goes are settled at down/, (engine) => ({
       subscribe: (topic) => engine.subscribe(topic).catch((error: Error) =>
@@ -153,8 +157,6 @@ const OVER_NATS: Mutants = {
   ]
 }
 
-// One group at a time: the cases in memory can block the process for seconds, which would count
-// towards the 10 s in which an engine must detect a frozen broker.
 testMutants('a memory network', false, IN_MEMORY, async () => {
   const network = new MemoryNetwork()
   return {
@@ -162,21 +164,25 @@ testMutants('a memory network', false, IN_MEMORY, async () => {
     restartBroker: async () => { network.goDown(); network.goUp() }
   }
 })
-testMutants('Redis', skipWithout('redis-server'), OVER_REDIS, async (t) => {
+testMutants('Redis', skipWithout('redis-server'), OVER_REDIS, createRedisHarness)
+testMutants('a frozen Redis', skipWithout('redis-server'), OVER_FROZEN_REDIS,
+  async (t) => withFakeClock(t, await createRedisHarness(t)), { jobs: 1 })
+testMutants('NATS', skipWithout('nats-server'), OVER_NATS, natsHarness)
+
+async function createRedisHarness (t: Teardown): Promise<EngineHarness> {
   const broker = await startRedis(t)
   const client = REDIS_CLIENTS[0]?.create(broker.port)
   return redisHarness(broker, () => redisEngine(client as never), async (...command) =>
     (await connectAdmin(t, broker.port)).ask(...command))
-})
-testMutants('NATS', skipWithout('nats-server'), OVER_NATS, natsHarness)
+}
 
 function testMutants (
   where: string, skip: string | false, mutants: Mutants,
-  createHarness: (t: Teardown) => Promise<EngineHarness>
+  createHarness: (t: Teardown) => Promise<EngineHarness>, { jobs = 4 } = {}
 ): void {
   void t.test(`broken engines over ${where} fail the suite`, { skip }, async (t: Test) => {
     // Each engine has its own broker, and some wait for a time limit of the suite.
-    t.jobs = 4
+    t.jobs = jobs
     for (const [what, [fails, broken]] of Object.entries(mutants)) {
       void t.test(`an engine that ${what}`, async (t) => {
         const cases = engineConformance.filter(({ name }) => fails.test(name))

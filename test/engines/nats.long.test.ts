@@ -13,6 +13,7 @@ import {
 import { startProxy } from '../helpers/proxy.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
+import { UNTIMED_CASES } from './frozen-broker.ts'
 
 const skip = skipWithout('nats-server')
 // Each test has its own broker, and mostly waits.
@@ -20,7 +21,8 @@ t.jobs = 4
 
 void t.test('natsEngine conforms', { skip }, async (t) => {
   const harness = await natsHarness(t)
-  runConformance(t, { ...harness, engineProcess: forkEngines(t, 'nats', harness.port) })
+  const engineProcess = forkEngines(t, 'nats', harness.port)
+  runConformance(t, { ...harness, engineProcess }, UNTIMED_CASES)
 })
 
 void t.test('a stopped engine leaves the connection open and clean', { skip }, async (t) => {

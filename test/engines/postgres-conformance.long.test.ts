@@ -9,6 +9,7 @@ import {
 import { startProxy } from '../helpers/proxy.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { testTwoNodes } from '../pubsub/two-nodes.ts'
+import { UNTIMED_CASES } from './frozen-broker.ts'
 
 const skip = skipWithout('postgres')
 // Each test has its own server.
@@ -17,7 +18,7 @@ t.jobs = 2
 const HISTORY_TABLES = ['topics', 'entries', 'marks', 'senders']
 
 void t.test('postgresEngine conforms', { skip }, async (t) => {
-  runConformance(t, await createHarness(t))
+  runConformance(t, await createHarness(t), UNTIMED_CASES)
 })
 
 void t.test('two nodes over PostgreSQL', { skip }, async (t) => {
