@@ -11,6 +11,15 @@ const skip = skipWithout('chromium')
 let started: Promise<ExampleServer> | undefined
 const example = (): Promise<ExampleServer> => (started ??= startExample(t))
 
+/** Opens a page whose time passes only through `page.clock`. */
+async function openFrozenPage (t: Test, url: string): Promise<Page> {
+  const { page } = await openPage(t, 'about:blank')
+  await page.clock.install({ time: 0 })
+  await page.clock.pauseAt(Date.now())
+  await page.goto(url)
+  return page
+}
+
 async function untilState (page: Page, name: string): Promise<void> {
   await page.waitForSelector(`#state[data-state="${name}"]`)
 }
@@ -70,18 +79,18 @@ void t.test('each page reports a dead network within seconds', { skip }, async (
     ['/chat?nick=ann', 'offline'], ['/connection-timer', 'offline'],
     ['/gossip', 'offline'], ['/answer', 'offline: the rest follows after reconnecting']
   ] as const) {
-    const { page } = await openPage(t, at + path)
+    const page = await openFrozenPage(t, at + path)
     if (path === '/answer') {
       // The model waits for a confirmation, so the connection stays open.
       await page.fill('#prompt', 'Delete the unused files')
       await page.press('#prompt', 'Enter')
+      await page.waitForSelector('#confirm')
     }
     await untilState(page, 'open')
-    const since = performance.now()
     proxy.isClosed = true
     proxy.blackHole()
-    await page.waitForSelector(`#state >> text="${words}"`)
-    t.ok(performance.now() - since < 10_000, path)
+    await page.clock.runFor(10_000)
+    t.equal(await page.textContent('#state'), words, path)
     proxy.isClosed = false
   }
 })
@@ -178,7 +187,8 @@ void t.test('the chat page delivers each message once across disconnects and rel
 }, async (t) => {
   const server = await example()
   const proxy = await startProxy(t, server.port)
-  const { page } = await openPage(t, `http://127.0.0.1:${proxy.port}/chat?room=said&nick=ann`)
+  // Otherwise the page could give up its muted connection before it has sent the message.
+  const page = await openFrozenPage(t, `http://127.0.0.1:${proxy.port}/chat?room=said&nick=ann`)
   await untilState(page, 'open')
   const bob = await connect(t, server.ws('/ws/chat/said?nick=bob'))
   proxy.isMute = true
@@ -187,6 +197,7 @@ void t.test('the chat page delivers each message once across disconnects and rel
   t.strictSame(await textsOf(page, '#waiting'), ['1'], 'delivered, but not acknowledged')
   proxy.isMute = false
   proxy.cut()
+  await page.clock.resume()
   await page.reload()
   await shows(t, page, '1')
   proxy.disconnect()
