@@ -4,6 +4,24 @@ import { openPage } from '../helpers/browser.ts'
 import { startProxy, type Proxy } from '../helpers/proxy.ts'
 import { untilAnswered } from '../helpers/until.ts'
 
+/**
+ * Runs in the page. While `holdsTimeouts` is true, a timer of a second or more starts again when it
+ * is due. Playwright's clock would also stop the short timers, which the page needs to render.
+ */
+const HOLDABLE_TIMEOUTS = `{
+  const { setTimeout } = window
+  window.holdsTimeouts = false
+  window.setTimeout = (task, ms = 0, ...args) => {
+    if (ms < 1000) return setTimeout(task, ms, ...args)
+    const timer = setInterval(() => {
+      if (window.holdsTimeouts) return
+      clearInterval(timer)
+      task(...args)
+    }, ms)
+    return timer
+  }
+}`
+
 /** A browser tab with the kanban app. It reaches the server through its own proxy. */
 export class KanbanTab {
   /** The JSON frames of its WebSockets. */
@@ -54,6 +72,13 @@ export class KanbanTab {
     await this.page.keyboard.press('Enter')
   }
 
+  /** Keeps the page's pings and calls from timing out, however long these steps take. */
+  async withoutTimeouts (steps: () => Promise<void>): Promise<void> {
+    await this.page.evaluate('holdsTimeouts = true')
+    await steps()
+    await this.page.evaluate('holdsTimeouts = false')
+  }
+
   /** Restores the network, and notifies the page as a browser does. */
   async goOnline (): Promise<void> {
     this.network.reconnect()
@@ -83,6 +108,7 @@ export class KanbanTab {
 export async function openAs (t: Test, port: number, name: string): Promise<KanbanTab> {
   const network = await startProxy(t, port)
   const { page, problems } = await openPage(t, `http://127.0.0.1:${network.port}/`)
+  await page.addInitScript(HOLDABLE_TIMEOUTS)
   await page.getByRole('link', { name: 'Kanban board' }).click()
   await page.waitForSelector('.login')
   const tab = new KanbanTab(page, network, problems)

@@ -77,15 +77,17 @@ void t.test('the kanban board', { skip, timeout: 280_000 }, async (t) => {
   })
 
   await t.test('cancels a search that the next one supersedes', async (t) => {
-    // Both searches reach the server together, however slow this machine is.
-    const resume = ann.network.pause()
-    for (const text of ['page', 'schools']) {
-      await ann.page.getByRole('searchbox').fill(text)
-      await until(() => ann.sent.some(({ input }) => input?.text === text))
-    }
-    resume()
-    await ann.shows(t, '.results li span', ['Write the pricing page'])
-    t.equal(await ann.failureOf(({ input }) => input?.text === 'page'), 499)
+    await ann.withoutTimeouts(async () => {
+      // Both searches reach the server together, however slow this machine is.
+      const resume = ann.network.pause()
+      for (const text of ['page', 'schools']) {
+        await ann.page.getByRole('searchbox').fill(text)
+        await until(() => ann.sent.some(({ input }) => input?.text === text))
+      }
+      resume()
+      await ann.shows(t, '.results li span', ['Write the pricing page'])
+      t.equal(await ann.failureOf(({ input }) => input?.text === 'page'), 499)
+    })
     await ann.page.keyboard.press('Escape')
   })
 
@@ -94,12 +96,14 @@ void t.test('the kanban board', { skip, timeout: 280_000 }, async (t) => {
     await ann.page.waitForSelector('.summary [aria-busy=false]')
     t.match(await ann.page.textContent('.summary .prose'), /^Website launch has 2 of 8 .*: 2\. $/)
 
-    const resume = ann.network.pause()
-    await ann.button('Write again').click()
-    await ann.button('Cancel').click()
-    resume()
-    await ann.shows(t, '.summary', [])
-    t.equal(await ann.failureOf(({ $call }) => $call === 'summary.write'), 499)
+    await ann.withoutTimeouts(async () => {
+      const resume = ann.network.pause()
+      await ann.button('Write again').click()
+      await ann.button('Cancel').click()
+      resume()
+      await ann.shows(t, '.summary', [])
+      t.equal(await ann.failureOf(({ $call }) => $call === 'summary.write'), 499)
+    })
   })
 
   await t.test('shows a card that a script adds over HTTP', async (t) => {
@@ -149,12 +153,14 @@ void t.test('the kanban board', { skip, timeout: 280_000 }, async (t) => {
 
   await t.test('after a silent cut, has its lock again and sends a comment once', async (t) => {
     await bob.edit('After the tunnel')
-    // The server stores the comment, but its reply is lost. Then nothing passes any more.
-    bob.network.isMute = true
-    await bob.comment('In a tunnel')
-    await ann.shows(t, '.comments .prose', ['In a tunnel'])
-    bob.network.blackHole()
-    bob.network.isMute = false
+    await bob.withoutTimeouts(async () => {
+      // The server stores the comment, but its reply is lost. Then nothing passes any more.
+      bob.network.isMute = true
+      await bob.comment('In a tunnel')
+      await ann.shows(t, '.comments .prose', ['In a tunnel'])
+      bob.network.blackHole()
+      bob.network.isMute = false
+    })
     await ann.comment('Are you there?')
 
     await bob.shows(t, '.comments .prose', ['In a tunnel', 'Are you there?'])

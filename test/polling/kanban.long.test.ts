@@ -36,13 +36,17 @@ void t.test('the kanban board without WebSockets', { skip, timeout: 200_000 }, a
     await ann.page.waitForSelector('.summary [aria-busy=false]')
     t.match(await ann.page.textContent('.summary .prose'), /^Website launch has 1 of 8 .*: \d\. $/)
 
-    // The call and its cancellation reach the server together, however slow this machine is.
-    const resume = ann.network.pause()
-    await ann.button('Write again').click()
-    await ann.button('Cancel').click()
-    resume()
-    await ann.shows(t, '.summary', [])
-    await until(() => polled.includes('"statusCode":499'), 'the reply to the cancelled call')
+    await ann.withoutTimeouts(async () => {
+      // The call and its cancellation reach the server together, however slow this machine is.
+      const resume = ann.network.pause()
+      // This sends a ping. What the page sends while that request is pending shares the next one.
+      await ann.page.evaluate('dispatchEvent(new Event("online"))')
+      await ann.button('Write again').click()
+      await ann.button('Cancel').click()
+      resume()
+      await ann.shows(t, '.summary', [])
+      await until(() => polled.includes('"statusCode":499'), 'the reply to the cancelled call')
+    })
   })
 
   await t.test('reconnects after a rolling restart, without a reload', async (t) => {

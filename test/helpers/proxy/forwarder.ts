@@ -14,6 +14,7 @@ export interface Faults {
 export class Forwarder {
   readonly #links = new Set<Link>()
   readonly #server = createServer((client) => this.#accept(client))
+  #isPaused = false
 
   constructor (public faults: Faults) {}
 
@@ -39,10 +40,12 @@ export class Forwarder {
   }
 
   pause (): void {
+    this.#isPaused = true
     for (const socket of this.#sockets()) socket.pause()
   }
 
   resume (): void {
+    this.#isPaused = false
     for (const socket of this.#sockets()) socket.resume()
   }
 
@@ -77,6 +80,7 @@ export class Forwarder {
     for (const socket of link.sockets) {
       // 'close' follows every error.
       socket.on('error', () => {}).on('close', () => this.#handleClose(link))
+      if (this.#isPaused) socket.pause()
     }
   }
 
