@@ -4,7 +4,10 @@ import { skipWithout } from '../helpers/browser.ts'
 import { connect, type Client } from '../helpers/client.ts'
 import { startExample } from '../helpers/example.ts'
 import { until } from '../helpers/until.ts'
+import { test } from '../pubsub/frozen-clock.ts'
 import { createNetwork, openClient, startPlugin } from './helpers.ts'
+
+const LEAVE_DELAY_MS = 3000
 
 const say = (text: string) => ({ event: 'say', text, ref: text })
 
@@ -16,7 +19,7 @@ async function skipTo (client: Client, fields: object): Promise<void> {
   }
 }
 
-void t.test('does not report a user as having left and joined at each reconnect', async (t) => {
+test('does not report a user as having left and joined at each reconnect', async (t, clock) => {
   const { app, url } = await startPlugin(t, 'chat/chat')
   const bob = await connect(t, url('/ws/chat/lobby?nick=bob'))
   for (let connection = 0; connection < 3; connection++) {
@@ -24,8 +27,10 @@ void t.test('does not report a user as having left and joined at each reconnect'
     await ann.next()
     ann.socket.terminate()
     await until(() => app.websock.presence('chat lobby').length === 1)
+    await clock.advance(LEAVE_DELAY_MS / 2)
   }
 
+  await clock.advance(LEAVE_DELAY_MS)
   await skipTo(bob, { event: 'left' })
   const aboutAnn = bob.received.map((text) => JSON.parse(String(text)))
     .filter(({ nick }) => nick === 'ann')

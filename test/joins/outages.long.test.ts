@@ -4,6 +4,7 @@ import { WebSocket } from 'ws'
 import { connect, join } from '../../src/client/index.ts'
 import { natsEngine } from '../../src/engines/nats-engine.ts'
 import { redisEngine } from '../../src/engines/redis-engine.ts'
+import { replace } from '../client/simulation.ts'
 import { startNats, startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { openNats } from '../helpers/engines.ts'
@@ -108,6 +109,9 @@ void t.test('ws.append outlasts a short outage', withRedis, async (t) => {
   const { peer, goDown, goUp } = await startOnRedis(t, { requests: APPENDERS })
   const joined = await open(peer, 'a')
   await goDown()
+  // The outage is short by this clock, however long the engine takes to reconnect.
+  const now = performance.now()
+  replace(t, performance, 'now', () => now)
   for (const text of '123') peer.send({ event: 'hasty', text, ref: text })
   await turns()
   await goUp()

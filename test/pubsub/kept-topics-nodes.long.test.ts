@@ -10,6 +10,7 @@ import {
 import { startProxy } from '../helpers/proxy.ts'
 import { connectAdmin } from '../helpers/redis-clients.ts'
 import { turns, until } from '../helpers/until.ts'
+import { FrozenClock } from './frozen-clock.ts'
 import { SkippingClock } from './kept-helpers.ts'
 
 const skip = skipWithout('redis-server')
@@ -150,6 +151,8 @@ void t.test('clients that reconnect together share a few reads', { skip }, async
     return Number(/cmdstat_eval:calls=(\d+)/.exec(stats)?.[1])
   }
   const before = await countReads()
+  // No follower times out on this clock, however long the others take to connect.
+  t.teardown(new FrozenClock().install())
   const clients = await Promise.all(countUp(1_000).map(async (n) =>
     connect(t, one.url(`/rooms/many?since=${positions[n % 10]}`))))
   const replays = await Promise.all(clients.map(async (client) => {
