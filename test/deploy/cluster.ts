@@ -36,7 +36,7 @@ export interface Handled extends Numbered {
 
 export interface Cluster {
   readonly url: string
-  /** The URL of an HTTP route that accepts every POST. */
+  /** A route that accepts every POST. It has no latency, so that requests meet a short drain. */
   readonly ordersUrl: string
   /** Shuts a node down, and starts another on its port. Resolves with the shutdown's duration. */
   readonly restart: (index: 0 | 1) => Promise<number>
@@ -58,10 +58,11 @@ export async function startCluster (t: Teardown, options: ClusterOptions): Promi
 
   const ports = [await findFreePort(), await findFreePort()] as const
   const nodes = await Promise.all([startNode(ports[0]), startNode(ports[1])])
-  const network = await startNetwork(t, await startNginx(t, ports, NGINX_DIRECTIVES))
+  const proxyPort = await startNginx(t, ports, NGINX_DIRECTIVES)
+  const network = await startNetwork(t, proxyPort)
   return {
     url: `ws://127.0.0.1:${network.port}`,
-    ordersUrl: `http://127.0.0.1:${network.port}/orders`,
+    ordersUrl: `http://127.0.0.1:${proxyPort}/orders`,
     async restart (index) {
       const startedAt = performance.now()
       nodes[index].child.kill('SIGTERM')

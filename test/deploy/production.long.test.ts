@@ -72,7 +72,7 @@ void t.test('the production server', {
     await expectPostsServed('while a client does not answer the close frame')
 
     unreachable.socket.terminate()
-    await expectCleanExit(t, server)
+    await expectCleanExit(t, server, ['The server is closing: connect again later'])
   })
 
   await t.test('finishes a request in flight, and closes an unused socket', async (t) => {
@@ -143,11 +143,13 @@ void t.test('the production server', {
   })
 })
 
-async function expectCleanExit (t: Test, server: ProductionServer): Promise<void> {
+async function expectCleanExit (
+  t: Test, server: ProductionServer, warnings: string[] = []
+): Promise<void> {
   t.equal(await server.process.exited, 0)
   const log = await server.log
   t.equal(log.filter(({ msg }) => msg === 'the close hook runs').length, 1)
-  t.strictSame(log.filter(({ level }) => level >= WARN), [])
+  t.strictSame(log.filter(({ level }) => level >= WARN).map(({ msg }) => msg), warnings)
 }
 
 async function expectFailure (t: Test, server: ProductionServer, message: RegExp): Promise<void> {

@@ -30,6 +30,8 @@ const PATTERNS = {
   bursts: { intervalMs: 2_000, size: 50 }
 }
 const WARN = 40
+/** Fastify logs this error for a client that reconnects to the node that is draining. */
+const DRAINING = 'The server is closing: connect again later'
 
 interface Run extends ClusterOptions {
   readonly handover: boolean
@@ -140,7 +142,7 @@ async function measure (t: Test, run: Run): Promise<Result> {
     library: summarize('library', library),
     plain: summarize('plain', plain),
     posts,
-    warnings: log.filter(({ level }) => level >= WARN)
+    warnings: log.filter(({ level, msg }) => level >= WARN && msg !== DRAINING)
   }
 }
 
