@@ -10,13 +10,16 @@ void t.test('summarizes many joins and leaves in few messages, on two nodes', as
   const startNode = () =>
     startPlugin(t, 'recipes/large-room', { websock: { engine: network.createEngine() } })
   const nodes = [await startNode(), await startNode()]
+  const startedAt = performance.now()
   const rooms = await Promise.all(Array.from({ length: 60 }, (_, index) =>
     joinRoom(openClient(t, nodes[index % 2]!.url(`/ws/large-rooms?nick=user${index}`)), HALL)))
 
   await until(() => rooms.every(({ messages }) => messages.at(-1)?.count === 60))
   const { messages } = rooms[0]!
   t.equal(messages.at(-1).nicks.length, 50)
-  t.ok(messages.length < 10, `${messages.length} messages for 60 joins`)
+  // At most one per second, however long the joins have taken.
+  const seconds = Math.ceil((performance.now() - startedAt) / 1000)
+  t.ok(messages.length <= seconds + 1, `${messages.length} messages for 60 joins in ${seconds} s`)
 
   for (const room of rooms.slice(1)) room.leave()
   await until(() => messages.at(-1).count === 1)

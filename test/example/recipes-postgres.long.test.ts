@@ -145,8 +145,8 @@ void t.test('auction: a watcher gets the current lot after a reconnect', options
 })
 
 void t.test('auction: has one winner when one of three nodes is killed', options, async (t) => {
-  const { port } = await createTable(t, 'room')
-  const nodes = await startProcesses(t, 3, port, 'auction', { openMs: 4000 })
+  const { db, port } = await createTable(t, 'room')
+  const nodes = await startProcesses(t, 3, port, 'auction', { openMs: 3_600_000 })
   const watchers = await Promise.all(
     nodes.slice(1).map((node) => joinRoom(openBidder(t, node, 'watcher'), WATCH)))
 
@@ -167,6 +167,10 @@ void t.test('auction: has one winner when one of three nodes is killed', options
   await until(() => highest.price >= 20)
   nodes[0]!.child.kill('SIGKILL')
   for (const bidder of bidders.filter((_, n) => n % 3 === 0)) bidder.close()
+  const priceAtCrash = highest.price
+  await until(() => highest.price >= priceAtCrash + 100)
+  // The deadline passes. The new version keeps a concurrent bid from restoring the old one.
+  await db.query('UPDATE rooms SET due = now(), version = version + 1')
   await bidding
 
   const saleOf = (room: typeof watchers[0]) => room.messages.find(({ dueAt }) => dueAt === null)

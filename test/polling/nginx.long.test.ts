@@ -66,12 +66,14 @@ for (const [name, directives] of Object.entries(BAD_NETWORKS)) {
 
 void t.test('clients on a good network keep WebSockets through restarts', { skip }, async (t) => {
   const directives = `${PASS_UPGRADES} proxy_next_upstream error http_503;`
-  const { url, restart } = await startCluster(t, directives)
+  const { url, apps, restart } = await startCluster(t, directives)
   const sockets = Array.from({ length: 20 }, () => withPolling(WebSocket))
   const clients = sockets.map((Socket) => dial(t, url, Socket))
   for (const index of [0, 1]) {
     await Promise.all(clients.map(({ opened }) => opened()))
     await restart(index)
+    // A client that has not read its close frame yet still looks open.
+    await until(() => apps.flatMap((app) => [...app.websock.connections]).length === clients.length)
   }
   await Promise.all(clients.map(({ opened }) => opened()))
   t.ok(clients.every(({ codes }) => codes.includes(1012)))

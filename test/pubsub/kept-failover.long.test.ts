@@ -128,6 +128,8 @@ void t.test('after failovers to lagging replicas, all clients converge on a comp
     // The nodes move one by one, so both masters accept writes for a while. The first to arrive
     // has no followers and may not have seen the loss.
     await promote()
+    // The old master acknowledges this, so it is lost however slow the traffic is.
+    await second.broadcast(count++)
     for (const node of nodes) {
       moveTo(replica, node.address)
       movedNodes.add(node)
