@@ -10,8 +10,8 @@ const MIN_BYTES_PER_MESSAGE = 64
 
 const SENDS_TOO_MUCH = 'a join has sent more than `maxBufferedBytes` before its result, and may ' +
   'rejoin without end: return earlier data in the result, or raise the option'
-const TOO_MANY_BROADCASTS = 'more than `maxBufferedBytes` of broadcasts have waited for the result ' +
-  'of a join, which may rejoin without end: load the result faster, or raise the option'
+const TOO_MANY_BROADCASTS = 'more than `maxBufferedBytes` of broadcasts have waited for the ' +
+  'result of a join, which may rejoin without end: load the result faster, or raise the option'
 
 /** The topic of a broadcast, or the join of `call.send`. */
 export type Recipient = string | CallScope
