@@ -89,6 +89,16 @@ const SOUND: Record<string, [receive: object, reached: string, compiler?: unknow
     withType({ type: 'string', not: { enum: ['remove'] } }), 'handleInvalid'
   ],
   'a catch-all with another prefix': [withType(Type.String({ pattern: '^x-' })), 'handleInvalid'],
+  'a catch-all for shorter values': [withType(Type.String({ maxLength: 3 })), 'handleInvalid'],
+  'an intersection of two unions': [
+    {
+      allOf: [
+        withType(Type.Literal('add')),
+        { anyOf: [Type.Object({ token: Type.String() }), Type.Object({ key: Type.String() })] }
+      ]
+    },
+    'handleInvalid'
+  ],
   'a catch-all for numbers': [withType(Type.Integer()), 'handleInvalid'],
   'a member that is no object': [besideRemove(Type.String()), 'handleInvalid'],
   'a zod object, which strips the field': [

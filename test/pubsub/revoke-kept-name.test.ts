@@ -21,7 +21,8 @@ async function join (t: Test, prepare: (call: any) => unknown = () => {}) {
 
 const UNREVOKABLE: Record<string, (call: any) => unknown> = {
   'only follows': () => {},
-  'also tracks presence under that name': (call) => call.track(NAME, 'ann')
+  'also tracks presence under that name': (call) => call.track(NAME, 'ann'),
+  'has a listener on the server beside it': (call) => { call.server.websock.subscribe(NAME, {}) }
 }
 
 for (const [name, prepare] of Object.entries(UNREVOKABLE)) {

@@ -18,6 +18,7 @@ export interface Loophole {
 }
 
 type Callbacks = Readonly<Record<string, object>>
+type Limits = Readonly<Record<string, number | undefined>>
 
 /** With one of these, a member may forbid a field in a way that this file does not follow. */
 const OPAQUE_IN_MEMBER = [
@@ -48,7 +49,14 @@ export function findLoopholes (on: Callbacks, receive: Located): Loophole[] {
 }
 
 function isReadableObject (member: Member): boolean {
-  return member.every((part) => hasType(part, 'object') && !hasKeyword(part, OPAQUE_IN_MEMBER))
+  return member.every((part) =>
+    hasType(part, 'object') && !hasKeyword(part, OPAQUE_IN_MEMBER) && isDecidedIn(member, part))
+}
+
+/** False for a union of which the member has no alternative, as in an intersection of two. */
+function isDecidedIn (member: Member, part: Member[number]): boolean {
+  const alternatives = alternativesOf(part)
+  return alternatives.length === 0 || alternatives.some((each) => member.includes(each))
 }
 
 function declares (member: Member, field: string): boolean {
@@ -91,9 +99,11 @@ function accepts (schema: SchemaObject, key: string): boolean {
 }
 
 function acceptsString (schema: SchemaObject, value: string): boolean {
-  const { pattern = '' } = schema as { pattern?: string }
+  const { minLength = 0, maxLength = Infinity } = schema as Limits
+  const { length } = value
+  if (!hasType(schema, 'string') || length < minLength || length > maxLength) return false
   try {
-    return hasType(schema, 'string') && new RegExp(pattern, 'u').test(value)
+    return new RegExp(String(schema.pattern ?? ''), 'u').test(value)
   } catch {
     // The app's validator reads patterns in another dialect.
     return false
@@ -101,7 +111,7 @@ function acceptsString (schema: SchemaObject, value: string): boolean {
 }
 
 function acceptsNumber (schema: SchemaObject, key: string): boolean {
-  const { minimum = -Infinity, maximum = Infinity } = schema as Record<string, number | undefined>
+  const { minimum = -Infinity, maximum = Infinity } = schema as Limits
   const value = Number(key)
   const isNumeric = hasType(schema, 'number') || hasType(schema, 'integer')
   return isNumeric && String(value) === key && value >= minimum && value <= maximum
