@@ -3,8 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import t from 'tap'
 import { EventLoop } from '../../src/server/event-loop.ts'
 import { ProgressTimeout } from '../../src/server/transport/progress.ts'
-import { connect } from '../helpers/client.ts'
-import { openRaw, text, wireUntilClose } from '../helpers/raw.ts'
+import { connectRaw, handshake, openRaw, text, wire, wireUntilClose } from '../helpers/raw.ts'
 import { echo, startRoute, startServer, type Handler } from '../helpers/server.ts'
 import { gate } from '../helpers/until.ts'
 import { test, type FrozenClock } from '../pubsub/frozen-clock.ts'
@@ -50,11 +49,12 @@ for (const path of ['/hook', '/init']) {
       await finished.opened
     }
     const websocketHandler: Handler = { init: (_args, ws) => ws.push('hi') }
-    const { url } = await startServer(t, (app) => {
+    const { port } = await startServer(t, (app) => {
       app.get('/hook', { preValidation: work, websocketHandler })
       app.get('/init', { websocketHandler: { init: (_, ws) => work().then(() => ws.push('hi')) } })
     }, { websock: { upgradeTimeoutMs: 1000, initTimeoutMs: 1000 } })
-    const connecting = connect(t, url(path))
+    const client = await connectRaw(t, port)
+    client.write(handshake(path))
     await started.opened
     await clock.advance(50)
     await stall(clock)
@@ -62,7 +62,8 @@ for (const path of ['/hook', '/init']) {
     // A timeout that has expired acts in a timer without a delay, which runs before this one.
     await delay(2)
     finished.open()
-    t.equal(await (await connecting).next(), 'hi')
+    await client.until(() => client.frames().length > 0)
+    t.strictSame(wire(client), ['text hi'])
   })
 }
 

@@ -124,6 +124,7 @@ test('followers of an unresponsive broker time out together, not in turn', async
   const paths = ['/rooms/a', '/rooms/a', '/rooms/a', '/rooms/b']
   const clients = await Promise.all(paths.map((path) => connect(t, node.url(path))))
   await clock.advance(2_000)
-  await until(() => clients.every(({ socket }) => socket.readyState === socket.CLOSED))
-  for (const client of clients) t.strictSame(await client.closed, BROKER_AWAY)
+  // No more time passes. Unlike `closed`, `next` fails if the connection stays open.
+  const closed = { message: /^closed 1013 broker away/ }
+  await Promise.all(clients.map((client) => t.rejects(client.next(), closed)))
 })
