@@ -219,7 +219,7 @@ async function handledAfter (t: Test, kick: (ws: any, leave: () => Promise<void>
       context = ws
       await kicked.opened
     },
-    handleInfo: (_info, _state, ws) => ws.stop('normal', REJECTED)
+    handleInfo: (_info: unknown, _state: unknown, ws: any) => ws.stop('normal', REJECTED)
   })
   const client = await connectAndSend(t, url('/'), { n: 1 }, { n: 2 })
   await until(() => context !== undefined)
@@ -252,7 +252,7 @@ void t.test('setState(undefined) keeps the state', async (t) => {
   const { url } = await start(t, {
     init: (_args, ws) => ws.ok({ user: 'ann' }),
     procedures: {
-      logOut: procedure.mutation({ handler: (_input, { setState }) => setState(undefined) }),
+      logOut: procedure.mutation({ handler: (_input, call: any) => call.setState(undefined) }),
       whoami: procedure.query({ handler: (_input, { state }) => state.user })
     }
   })

@@ -1,4 +1,6 @@
+import type { FastifyPluginAsync } from 'fastify'
 import t from 'tap'
+import { startServer } from '../helpers/server.ts'
 import { startPlugin } from './helpers.ts'
 
 const secret = 'a secret of more than 32 characters'
@@ -41,3 +43,11 @@ for (const [file, options] of Object.entries(PLUGINS)) {
     t.strictSame(logs, [])
   })
 }
+
+void t.test('example/recipes/zod.ts starts without a warning', async (t) => {
+  const { echoWithZod } = require('../../example/dist/recipes/zod.js') as {
+    echoWithZod: FastifyPluginAsync
+  }
+  const { logs } = await startServer(t, (app) => app.register(echoWithZod))
+  t.strictSame(logs, [])
+})
