@@ -32,7 +32,7 @@ function watchLink (app: App) {
     until(() => to.destroyed || to.bytesRead === from.bytesWritten)
   return {
     WebSocket: class extends WebSocket {
-      constructor (url: string) {
+      constructor (url: string | URL) {
         super(url)
         this.on('upgrade', ({ socket }) => { clientEnd = socket })
       }
