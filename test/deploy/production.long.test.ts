@@ -58,6 +58,7 @@ void t.test('the production server', {
 
     await server.signal('SIGTERM')
     await server.signal('SIGINT')
+    t.equal(await server.process.ask('timers'), 2, 'one delay and one time limit have started')
     server.advance(LOAD_BALANCER_DELAY_MS - 1)
     await expectPostsServed('while it waits for the load balancer')
     const late = await connect(t, server.ws('/patient'))
