@@ -22,3 +22,16 @@ void t.test('cancellations behind a backlog leave at the pace, not in a burst', 
   await sim.clock.advance(3000)
   t.equal(sentValues(sim, '$leave').length, startedCount)
 })
+
+void t.test('small messages do not push large ones out ahead of the pace', async (t) => {
+  const sim = new Simulation(t)
+  for (let n = 0; n < 30; n++) sim.client.send({ upload: 'x'.repeat(20_000) })
+  await sim.settle()
+  const uploadsBefore = sentValues(sim, 'upload').length
+  for (let n = 0; n < 125; n++) {
+    sim.client.send({ x: n })
+    await sim.clock.advance(8)
+  }
+  // The pace of 50 messages of 2 kB a second.
+  t.equal(sentValues(sim, 'upload').length - uploadsBefore, 5)
+})
