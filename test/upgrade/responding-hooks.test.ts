@@ -107,3 +107,54 @@ void t.test('a hook may wrap reply.send with a function that returns nothing', a
   }
   t.strictSame(logs, [])
 })
+
+const FAILURES: Record<string, object> = {
+  'a hook has thrown': { preHandler: async () => { throw new Error('no token') } },
+  'the validation has failed': { schema: { querystring: { type: 'object', required: ['name'] } } },
+  'an onSend hook has failed once': {
+    async onSend (request: any) {
+      await turns()
+      if (request.isGuest !== true) throw new Error('no session store')
+    }
+  }
+}
+
+for (const [name, options] of Object.entries(FAILURES)) {
+  void t.test(`an error handler can admit a client after ${name}`, async (t) => {
+    const { url } = await startServer(t, (app) => app.get('/', {
+      ...options,
+      errorHandler (_error, request, reply) {
+        Object.assign(request, { isGuest: true })
+        return request.routeOptions.handler.call(app, request, reply)
+      },
+      websocketHandler: echo
+    }))
+    t.equal(await (await connect(t, url('/'))).ask('hello'), 'hello')
+  })
+}
+
+void t.test('a hook that calls done with an error, and then again, rejects', async (t) => {
+  const { url } = await startServer(t, (app) => app.get('/', {
+    preHandler (_request, _reply, done) {
+      done(Object.assign(new Error('no token'), { statusCode: 401 }))
+      done()
+    },
+    onSend: () => turns(),
+    websocketHandler: echo
+  }))
+  t.equal((await refused(url('/'))).status, 401)
+})
+
+void t.test('an async wrapper of reply.send that rejects fails the upgrade', async (t) => {
+  const { url } = await startServer(t, (app) => app.get('/', {
+    async onRequest (_request, reply) {
+      const { send } = reply
+      reply.send = (async () => {
+        reply.send = send
+        throw new Error('the audit log is unavailable')
+      }) as never
+    },
+    websocketHandler: echo
+  }))
+  t.equal((await refused(url('/'))).status, 500)
+})
