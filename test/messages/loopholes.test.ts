@@ -146,3 +146,12 @@ void t.test('warns about a catch-all for numbers beside a numbered callback', as
   t.equal(logs.length, 1)
   t.match(logs[0], { field: 'op', msg: /`on\.op\.2`/ })
 })
+
+void t.test('starts with a schema in a dialect that it cannot read', async (t) => {
+  const receive = withType({ type: 'string', not: { enum: { $data: '1/forbidden' } } })
+  const websocketHandler = { on: { type: { remove () {} } }, handleIn () {} }
+  const { logs } = await startServer(t, (app) => {
+    addUntyped(app, { '/': { schema: { websocket: { receive } }, websocketHandler } })
+  }, { fastify: { ajv: { customOptions: { $data: true } } } })
+  t.strictSame(logs, [])
+})

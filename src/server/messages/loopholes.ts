@@ -31,7 +31,15 @@ const OPAQUE_IN_FIELD = ['$ref', 'allOf', 'if', 'format', '~refine']
 
 /** Returns at most one loophole for each field of `on`. */
 export function findLoopholes (on: Callbacks, receive: Located): Loophole[] {
-  const members = expandMembers(receive)
+  try {
+    return compareMembers(on, expandMembers(receive))
+  } catch {
+    // The app's validator has accepted another dialect, such as Ajv's `$data`. It cannot be read.
+    return []
+  }
+}
+
+function compareMembers (on: Callbacks, members: readonly Member[]): Loophole[] {
   const readable = members.filter(isReadableObject)
   return Object.entries(on).flatMap(([field, callbacks]) => {
     const keys = Object.keys(callbacks)
@@ -102,12 +110,7 @@ function acceptsString (schema: SchemaObject, value: string): boolean {
   const { minLength = 0, maxLength = Infinity } = schema as Limits
   const { length } = value
   if (!hasType(schema, 'string') || length < minLength || length > maxLength) return false
-  try {
-    return new RegExp(String(schema.pattern ?? ''), 'u').test(value)
-  } catch {
-    // The app's validator reads patterns in another dialect.
-    return false
-  }
+  return new RegExp(String(schema.pattern ?? ''), 'u').test(value)
 }
 
 function acceptsNumber (schema: SchemaObject, key: string): boolean {
