@@ -27,6 +27,14 @@ void t.test('drive tells routes with the same handler apart by their constraints
   await t.rejects(drive(constrained, { app }), ANOTHER_ROUTE)
 })
 
+void t.test('drive runs a route that the app has declared without its constraints', async (t) => {
+  const route = { ...greeting('hello'), constraints: { host: 'admin.example' } }
+  const { constraints, ...declared } = route
+  const { app } = await startServer(t, (app) => app.get('/', declared))
+  await using driven = await drive(route, { app })
+  t.strictSame(driven.sent, ['hello'])
+})
+
 void t.test('drive rejects if its params spell the URL of a more specific route', async (t) => {
   const room = greeting('room')
   const { app } = await startServer(t, (app) =>
