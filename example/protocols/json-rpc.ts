@@ -10,7 +10,7 @@ interface Response {
   error?: { code: number, message: string }
 }
 type Send = Request | Response | Response[]
-type Ws = Pick<WebsocketContext<Send, never, never>, 'ask' | 'log'>
+type Ws = Pick<WebsocketContext<Send, never, never>, 'ask'>
 
 // The error codes of JSON-RPC 2.0, section 5.1.
 const PARSE_ERROR = -32700
@@ -78,10 +78,10 @@ async function execute ({ id = null, method, params }: Request, ws: Ws): Promise
   try {
     return { jsonrpc: '2.0', id, result: await run(params, ws) }
   } catch (error) {
-    if (error instanceof InvalidParams) return failure(id, INVALID_PARAMS, error.message)
-    // The message of any other error may reveal internals, such as a query or a host name.
-    ws.log.error({ err: error, method }, 'a JSON-RPC method has failed')
-    return failure(id, SERVER_ERROR, 'Server error')
+    // These methods throw nothing secret. If yours can, such as the error of a database, log it
+    // and send a fixed message.
+    const code = error instanceof InvalidParams ? INVALID_PARAMS : SERVER_ERROR
+    return failure(id, code, (error as Error).message)
   }
 }
 

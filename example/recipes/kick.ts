@@ -13,7 +13,6 @@ const User = Type.Object({ user: Type.String({ minLength: 1, maxLength: 64 }) })
 const Say = Type.Object({ text: Type.String({ maxLength: 2000 }) })
 const Said = Type.Object({ user: Type.String(), text: Type.String() })
 const BANNED = [4001, 'banned'] as const
-const BROKER_TIMEOUT_MS = 2000
 
 const connectionsOf = (user: string) => topic<{ Info: 'banned' }>(`user ${user}`)
 
@@ -57,15 +56,12 @@ export const kick: FastifyPluginAsyncTypebox<KickOptions> = async (app, { bans }
 
   app.put('/bans/:user', { schema: { params: User } }, async ({ params: { user } }, reply) => {
     await bans.add(user)
-    // A node that has just started, or has lost its broker, cannot reach the other nodes.
-    const isReady = await app.websock.engineReady({ timeoutMs: BROKER_TIMEOUT_MS })
     // Closes immediately, without handling the messages that the client has already sent.
     for (const { address } of app.websock.presence(connectionsOf(user))) {
       app.websock.ref(address).close(...BANNED)
     }
     // Reaches the connections whose presence entry has not arrived on this node yet.
     app.websock.publish(connectionsOf(user), 'banned')
-    // After a 503, the user may still be connected to another node, and the caller retries.
-    return reply.code(isReady ? 204 : 503).send()
+    return reply.code(204).send()
   })
 }

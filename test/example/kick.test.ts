@@ -77,19 +77,6 @@ void t.test('a ban does not wait for the check of a connection that it has found
   database.open()
 })
 
-void t.test('a ban that cannot reach the other nodes gets 503, and can be repeated', async (t) => {
-  const { network, farEngine, near, far, untilPresent } = await startKick(t)
-  const ann = await connect(t, near.url('/ws/app?user=ann'))
-  await untilPresent(1)
-  network.goDown(farEngine)
-  t.equal((await sendJson(far.http('/bans/ann'), 'PUT')).status, 503)
-
-  network.goUp(farEngine)
-  await far.app.websock.engineReady()
-  t.equal((await sendJson(far.http('/bans/ann'), 'PUT')).status, 204)
-  t.strictSame(await ann.closed, BANNED)
-})
-
 void t.test('a ban takes effect when a node reconnects to its broker', async (t) => {
   const { network, farEngine, far, ban, untilPresent } = await startKick(t)
   const ann = await connect(t, far.url('/ws/app?user=ann'))

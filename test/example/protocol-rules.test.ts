@@ -11,11 +11,11 @@ import { turns } from '../helpers/until.ts'
 async function open (t: Teardown, name: string, path: string, protocols: string[] = []) {
   const file = join(__dirname, '../../example/dist/protocols', `${name}.js`)
   const [plugin] = Object.values(require(file) as Record<string, FastifyPluginAsync>)
-  const { app, logs } = buildApp(t)
+  const { app } = buildApp(t)
   await app.register(require('fastify-websock') as FastifyPluginAsync)
   await app.register(plugin!)
   const { port } = await listen(app)
-  return { app, logs, client: await connect(t, `ws://127.0.0.1:${port}${path}`, { protocols }) }
+  return { app, client: await connect(t, `ws://127.0.0.1:${port}${path}`, { protocols }) }
 }
 
 const openOcpp = (t: Teardown) => open(t, 'ocpp', '/ocpp/cp1', ['ocpp1.6'])
@@ -75,16 +75,6 @@ void t.test('JSON-RPC: answers each kind of bad request with its error code', as
     const response = await client.askJson<{ id: unknown, error: { code: number } }>(request)
     t.strictSame([response.id, response.error.code], [id, code], JSON.stringify(request))
   }
-})
-
-void t.test('JSON-RPC: logs the error of a method, and does not send its message', async (t) => {
-  const { client, logs } = await open(t, 'json-rpc', '/json-rpc')
-  const pay = { jsonrpc: '2.0', id: 1, method: 'pay', params: { amount: 5 } }
-  const { id } = await client.askJson<{ id: string }>(pay)
-  const response = await client.askJson({ jsonrpc: '2.0', id, error: { code: 1, message: 'why' } })
-  const error = { code: -32000, message: 'Server error' }
-  t.strictSame(response, { jsonrpc: '2.0', id: 1, error })
-  t.hasStrict(logs, [{ method: 'pay', err: { message: 'why' } }])
 })
 
 void t.test('MQTT: closes the connection on a text frame', async (t) => {
