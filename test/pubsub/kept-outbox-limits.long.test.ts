@@ -11,7 +11,10 @@ void t.test('a burst of 50,000 small broadcasts is stored completely', async (t)
   const text = 'x'.repeat(40)
   for (const n of countUp(50_000)) void node.broadcastOnce(n, undefined, text)
   t.match(node.stats(), { held: 50_000, lost: 0 })
-  await until(() => node.stats().held === 0, 'the flush')
+  // Each wait has a limit against hanging, which the whole flush can exceed on a busy machine.
+  for (let held = node.stats().held; held > 0; held = node.stats().held) {
+    await until(() => node.stats().held < held, 'progress of the flush')
+  }
   t.equal(node.stats().lost, 0)
 })
 
