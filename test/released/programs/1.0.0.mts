@@ -7,7 +7,6 @@ import { connect } from 'fastify-websock/client'
 
 // A shutdown that handles the queued messages
 const finishing: WebsocketOptions = { shutdownMessages: 'finish' }
-const dropping: WebsocketOptions = { shutdownMessages: 'drop' }
 const field: ConnectionLogField = 'messagesUnhandled'
 
 const route = defineWebsocketRoute({
@@ -17,7 +16,7 @@ const route = defineWebsocketRoute({
 })
 
 const app = Fastify()
-await app.register(websock, { shutdownMessages: dropping.shutdownMessages })
+await app.register(websock, { shutdownMessages: 'drop' })
 app.get('/ws', route)
 app.log.info(`The entry of a closed connection has the field ${field}`)
 
