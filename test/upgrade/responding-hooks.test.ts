@@ -133,6 +133,37 @@ for (const [name, options] of Object.entries(FAILURES)) {
   })
 }
 
+const PASSING_ON: Record<string, (error: Error, request: unknown, reply: any) => unknown> = {
+  throws: (error) => { throw error },
+  returns: (error) => error,
+  sends: (error, _request, reply) => { reply.send(error) }
+}
+
+for (const [name, errorHandler] of Object.entries(PASSING_ON)) {
+  void t.test(`an error handler can admit a client after a child ${name} the error`, async (t) => {
+    const { url } = await startServer(t, (app) => {
+      app.setErrorHandler((_error, request, reply) =>
+        request.routeOptions.handler.call(app, request, reply))
+      app.get('/', {
+        onRequest: async () => { throw new Error('no token') },
+        errorHandler,
+        websocketHandler: echo
+      })
+    })
+    t.equal(await (await connect(t, url('/'))).ask('hello'), 'hello')
+  })
+}
+
+void t.test('a hook that sends an error like that of a failed validation rejects', async (t) => {
+  const error = Object.assign(new Error('no key'), { statusCode: 400, validationContext: 'params' })
+  const { url } = await startServer(t, (app) => app.get('/', {
+    async preHandler (_request, reply) { reply.send(error) },
+    onSend: () => turns(),
+    websocketHandler: echo
+  }))
+  t.equal((await refused(url('/'))).status, 400)
+})
+
 void t.test('a hook that calls done with an error, and then again, rejects', async (t) => {
   const { url } = await startServer(t, (app) => app.get('/', {
     preHandler (_request, _reply, done) {
