@@ -97,6 +97,15 @@ void t.test('a sender within 25% of its limit is closed only once', async (t) =>
   t.equal(steady.rateLimitCloses, 1)
 })
 
+void t.test('small messages do not leave in a burst behind two uploads', async (t) => {
+  const sizes = [400_000, 100_000, ...Array<number>(2000).fill(500)]
+  const steady = new SteadyTraffic(t, { perSecond: 60, sizes, limit: 100 })
+  await steady.outage(OUTAGE_MS)
+  await steady.run(30_000)
+  t.equal(steady.rateLimitCloses, 0)
+  t.strictSame(steady.received, [...Array(steady.sentCount).keys()])
+})
+
 void t.test('a sender near its limit is never closed if the rate is set', async (t) => {
   const traffic = { perSecond: 38, limit: 40, queue: { messagesPerSecond: 39 } }
   const steady = await startAfterOutage(t, traffic, 5000)
