@@ -2,16 +2,19 @@ import { randomBytes } from 'node:crypto'
 import type { Duplex } from 'node:stream'
 import { TLSSocket } from 'node:tls'
 import { setImmediate as turn } from 'node:timers/promises'
-import t, { type Test } from 'tap'
+import type { Test } from 'tap'
 import type WebSocket from 'ws'
 import type { WebsocketOptions } from '../../src/index.ts'
 import { closeFrame, connectRaw, connectRawTls, handshake, text } from '../helpers/raw.ts'
 import { HTTPS, startServer, type Teardown, type TestServer } from '../helpers/server.ts'
 import { LONG } from '../helpers/scale.ts'
 import { until } from '../helpers/until.ts'
+import { test, type FrozenClock } from '../pubsub/frozen-clock.ts'
+import { pass } from './shutdown-helpers.ts'
 
 /*
- * Combines every cause of a close with every kind of peer and handler, in one test per stream type.
+ * Combines every cause of a close with every kind of peer, handler and stream. Time passes only
+ * while a case waits for a timeout.
  */
 
 const PEERS = ['reads', 'does not read', 'floods'] as const
@@ -30,9 +33,7 @@ interface Case {
   stream: typeof STREAMS[number]
 }
 
-const TERMINATE_TIMEOUT_MS = 300
-/** The cases run concurrently, because they mostly wait for timeouts. */
-const CONCURRENCY = 16
+const TERMINATE_TIMEOUT_MS = 200
 
 /** Messages shorter than the compression threshold of 1 KiB. */
 const FILLING = Array.from({ length: 1000 }, () => 'y'.repeat(1000))
@@ -74,13 +75,13 @@ const TRIGGERS: Readonly<Record<string, Trigger>> = {
   'the peer is idle': {
     reason: { type: 'timeout' },
     code: 1000,
-    options: { idleTimeoutMs: 200 },
+    options: { idleTimeoutMs: 2000 },
     // A running callback stops the clock, and a flooding peer is not idle.
     isPossible: ({ handler, peer }) => handler === 'is idle' && peer !== 'floods'
   },
   'the peer is dead': {
     reason: { type: 'timeout' },
-    options: { heartbeatIntervalMs: 100, heartbeatTimeoutMs: 100 },
+    options: { heartbeatIntervalMs: 1000, heartbeatTimeoutMs: 1000 },
     // A stream of injectWS does not count the bytes that it has read.
     isPossible: ({ peer, stream }) => peer !== 'floods' && stream !== 'injectWS'
   },
@@ -175,7 +176,7 @@ function flood (socket: Duplex): void {
   if (socket.write(BURST)) setImmediate(flood, socket)
   else socket.once('drain', () => flood(socket))
 }
-const BURST = Buffer.concat(Array.from({ length: 1000 }, () => text('x')))
+const BURST = Buffer.concat(Array.from({ length: 200 }, () => text('x')))
 
 async function connect (
   t: Teardown, { app, port }: TestServer, { stream, peer }: Case, path: string
@@ -221,9 +222,15 @@ async function inject (t: Teardown, app: TestServer['app'], path: string): Promi
   }
 }
 
-async function perform (t: Test, { server, traces }: Running, one: Case): Promise<void> {
+async function perform (
+  t: Test, clock: FrozenClock, { server, traces }: Running, one: Case
+): Promise<void> {
   const label = `${one.trigger}, ${one.peer}; the handler ${one.handler}`
   const wait = (what: string, is: () => boolean) => until(is, `${label}: ${what}`)
+  const passTimeUntil = (what: string, is: () => boolean) => until(async () => {
+    if (!is()) await pass(clock, 100)
+    return is()
+  }, `${label}: ${what}`)
   const trigger = TRIGGERS[one.trigger] as Trigger
   const trace = new Trace()
   const path = `/${PATHS.indexOf(one.trigger)}?n=${traces.push(trace) - 1}`
@@ -243,13 +250,17 @@ async function perform (t: Test, { server, traces }: Running, one: Case): Promis
   for (let i = 0; i < 5; i++) await turn()
   await trigger.fire?.(peer, trace.ws, server.app)
   if (one.peer === 'floods') peer.flood()
-  await wait('the signal is not aborted', () => trace.abortedAt > 0)
-  if (one.handler !== 'never returns') trace.release()
-  await wait('terminate is not called', () => trace.reasons.length > 0)
-  await wait('the socket is not closed', () => trace.socket?.closed !== false)
+  await passTimeUntil('the signal is not aborted', () => trace.abortedAt > 0)
+  if (one.handler === 'never returns') {
+    await passTimeUntil('terminate is not called', () => trace.reasons.length > 0)
+  } else {
+    trace.release()
+    await wait('terminate is not called', () => trace.reasons.length > 0)
+  }
   // A flooding peer may lose the close frame to a TCP reset.
   const code = one.peer === 'reads' ? closeCodeOf(one) : undefined
   if (code !== undefined) await wait('no close frame', () => peer.closeCode() !== undefined)
+  await passTimeUntil('the socket is not closed', () => trace.socket?.closed !== false)
   // A second terminate, or a message that is handled after it, would happen now.
   for (let i = 0; i < 5; i++) await turn()
   t.match(trace.reasons, [trigger.reason], `${label}: reason`)
@@ -260,26 +271,32 @@ async function perform (t: Test, { server, traces }: Running, one: Case): Promis
   t.strictSame(trace.handled, ['work', ...rest], `${label}: handled`)
   // A drain waits for the running callback before it starts closing.
   const waits = one.handler === 'never returns' && one.trigger !== 'the server drains'
-  const minMs = waits ? TERMINATE_TIMEOUT_MS - 5 : -1
+  const minMs = waits ? TERMINATE_TIMEOUT_MS : 0
   t.ok(trace.terminatedAt - trace.abortedAt >= minMs, `${label}: terminate comes in time`)
   if (one.peer === 'reads') t.equal(peer.closeCode(), code, `${label}: code`)
 }
 
+function listCases (trigger: string, stream: Case['stream']): Case[] {
+  const handlers = Object.keys(HANDLERS) as Array<Case['handler']>
+  return PEERS
+    .flatMap((peer) => handlers.map((handler): Case => ({ trigger, peer, handler, stream })))
+    .filter((one) => TRIGGERS[trigger]?.isPossible?.(one) ?? true)
+}
+
 for (const stream of STREAMS) {
-  const title = `every close finishes in time and reports the right reason over ${stream}`
-  void t.test(title, { timeout: 240_000 }, async (t) => {
-    const handlers = Object.keys(HANDLERS) as Array<Case['handler']>
-    const queue = PATHS.flatMap((trigger) => PEERS.flatMap((peer) =>
-      handlers.map((handler): Case => ({ trigger, peer, handler, stream })))
-    ).filter((one) => TRIGGERS[one.trigger]?.isPossible?.(one) ?? true)
-    t.comment(`${queue.length} combinations`)
-    const shared = await start(t, stream)
-    await Promise.all(Array.from({ length: CONCURRENCY }, async () => {
-      for (let one = queue.shift(); one !== undefined; one = queue.shift()) {
-        // A drain ends all connections of its server.
-        await perform(t, one.trigger === 'the server drains' ? await start(t, stream) : shared, one)
+  for (const trigger of PATHS) {
+    const cases = listCases(trigger, stream)
+    if (cases.length === 0) continue
+    test(`a close finishes with the right reason if ${trigger}: ${stream}`, async (t, clock) => {
+      let running: Running | undefined
+      for (const one of cases) {
+        running ??= await start(t, stream)
+        await perform(t, clock, running, one)
+        if (trigger !== 'the server drains') continue
+        // A drained server accepts no further connection.
+        await clock.runUntilSettled(running.server.app.close())
+        running = undefined
       }
-    }))
-    await shared.server.app.close()
-  })
+    })
+  }
 }
