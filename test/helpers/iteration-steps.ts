@@ -19,5 +19,13 @@ export function countIterationSteps (t: Teardown): () => number {
     }
     t.teardown(() => { prototype.next = next })
   }
+  for (const prototype of [Map.prototype, Set.prototype] as any[]) {
+    const { forEach } = prototype
+    prototype.forEach = function (this: { size: number }, ...args: unknown[]) {
+      steps += this.size
+      return forEach.apply(this, args)
+    }
+    t.teardown(() => { prototype.forEach = forEach })
+  }
   return () => steps
 }
