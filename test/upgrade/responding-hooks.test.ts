@@ -133,6 +133,22 @@ for (const [name, options] of Object.entries(FAILURES)) {
   })
 }
 
+void t.test('an error handler can make room for a client at a connection limit', async (t) => {
+  let oldSocket: any
+  const { url } = await startServer(t, (app) => app.get('/', {
+    async onRequest (request) { oldSocket ??= request.socket },
+    async errorHandler (_error, request, reply) {
+      old.close()
+      await until(() => oldSocket.closed)
+      await turns()
+      return await request.routeOptions.handler.call(app, request, reply)
+    },
+    websocketHandler: echo
+  }), { websock: { maxConnections: 1 } })
+  const old = await connect(t, url('/'))
+  t.equal(await (await connect(t, url('/'))).ask('hello'), 'hello')
+})
+
 const PASSING_ON: Record<string, (error: Error, request: unknown, reply: any) => unknown> = {
   throws: (error) => { throw error },
   returns: (error) => error,
