@@ -1,3 +1,4 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import cookie from '@fastify/cookie'
 import jwt from '@fastify/jwt'
 import session from '@fastify/session'
@@ -149,10 +150,33 @@ void t.test('an error handler can make room for a client at a connection limit',
   t.equal(await (await connect(t, url('/'))).ask('hello'), 'hello')
 })
 
+void t.test('a wrapper finishes if an async error handler admits the client', async (t) => {
+  let inUse = (): number => NaN
+  const { url } = await startServer(t, (app) => {
+    inUse = lendToHandlers(app)
+    app.get('/', {
+      schema: { querystring: { type: 'object', required: ['name'] } },
+      attachValidation: true,
+      async errorHandler (_error, request, reply) {
+        await turns()
+        delete request.validationError
+        return await request.routeOptions.handler.call(app, request, reply)
+      },
+      websocketHandler: echo
+    })
+  })
+  t.equal(await (await connect(t, url('/'))).ask('hello'), 'hello')
+  t.equal(inUse(), 0)
+})
+
 const PASSING_ON: Record<string, (error: Error, request: unknown, reply: any) => unknown> = {
   throws: (error) => { throw error },
   returns: (error) => error,
-  sends: (error, _request, reply) => { reply.send(error) }
+  sends: (error, _request, reply) => { reply.send(error) },
+  'sets a status and throws': (error, _request, reply) => {
+    reply.code(422)
+    throw error
+  }
 }
 
 for (const [name, errorHandler] of Object.entries(PASSING_ON)) {
@@ -169,6 +193,41 @@ for (const [name, errorHandler] of Object.entries(PASSING_ON)) {
     t.equal(await (await connect(t, url('/'))).ask('hello'), 'hello')
   })
 }
+
+void t.test('a parent error handler can admit a client while handlers are traced', async (t) => {
+  // With a subscriber, Fastify sets the error's status before any error handler runs.
+  const subscriber = (): void => {}
+  subscribe('tracing:fastify.request.handler:start', subscriber)
+  t.teardown(() => unsubscribe('tracing:fastify.request.handler:start', subscriber))
+  const { url } = await startServer(t, (app) => {
+    app.setErrorHandler((_error, request, reply) =>
+      request.routeOptions.handler.call(app, request, reply))
+    app.get('/', {
+      preHandler: async () => { throw new Error('no token') },
+      errorHandler: PASSING_ON.throws!,
+      websocketHandler: echo
+    })
+  })
+  t.equal(await (await connect(t, url('/'))).ask('hello'), 'hello')
+})
+
+void t.test('an error handler does not inherit the 101 if a limit is reached late', async (t) => {
+  const hook = gate()
+  const { app, url } = await startServer(t, (app) => {
+    app.get('/fast', { websocketHandler: echo })
+    app.get('/slow', {
+      onSend: () => hook.opened,
+      errorHandler: async () => ({ full: true }),
+      websocketHandler: echo
+    })
+  }, { websock: { maxConnections: 1 } })
+  const response = refused(url('/slow'))
+  await until(() => app.websock.stats().upgradesPending === 1)
+  await connect(t, url('/fast'))
+  hook.open()
+  const { status, body } = await response
+  t.strictSame({ status, body }, { status: 200, body: '{"full":true}' })
+})
 
 void t.test('a hook that sends an error like that of a failed validation rejects', async (t) => {
   const error = Object.assign(new Error('no key'), { statusCode: 400, validationContext: 'params' })
