@@ -73,6 +73,23 @@ void t.test('a hook does not reject by returning false, or by a late reply', asy
   t.equal(await client.ask('in'), 'in')
 })
 
+void t.test('a second done cancels a rejection while an async error handler runs', async (t) => {
+  const report = gate()
+  const { url } = await startServer(t, (app) => app.get('/', {
+    preHandler (_request, _reply, done) {
+      done(new Error('Forbidden'))
+      done()
+    },
+    async errorHandler (error) {
+      await report.opened
+      throw error
+    },
+    websocketHandler: echo
+  }))
+  t.equal(await ask(t, url('/'), 'in'), 'in')
+  report.open()
+})
+
 // init and guard
 
 const INITS: Record<string, readonly [check: Check, accepts: boolean]> = {
