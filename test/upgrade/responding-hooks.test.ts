@@ -169,6 +169,19 @@ void t.test('a wrapper finishes if an async error handler admits the client', as
   t.equal(inUse(), 0)
 })
 
+void t.test('an async error handler can await a reply that it has hijacked', async (t) => {
+  const { url } = await startServer(t, (app) => app.get('/', {
+    async errorHandler (_error, _request, reply) {
+      await turns()
+      await reply.hijack()
+      reply.raw.writeHead(307, { location: '/elsewhere' }).end()
+    },
+    websocketHandler: echo
+  }), { websock: { maxConnections: 1 } })
+  await connect(t, url('/'))
+  t.equal((await refused(url('/'))).status, 307)
+})
+
 const PASSING_ON: Record<string, (error: Error, request: unknown, reply: any) => unknown> = {
   throws: (error) => { throw error },
   returns: (error) => error,
