@@ -1,0 +1,8 @@
+/** Reads a property that Fastify keys with a private symbol, by that symbol's description. */
+export function readSymbol (object: object | null, name: string): unknown {
+  if (object === null) return undefined
+  const key = Object.getOwnPropertySymbols(object).find(({ description }) => description === name)
+  return key === undefined
+    ? readSymbol(Object.getPrototypeOf(object) as object | null, name)
+    : Reflect.get(object, key)
+}
