@@ -17,7 +17,7 @@ void t.test('a hook that sends an error without returning the reply rejects', as
     await app.register(session, {
       secret: 'x'.repeat(32),
       cookie: { secure: false },
-      store: { get: later, set: later, destroy: later }
+      store: { get: later, set: later, compareAndSet: later, destroy: later }
     })
     app.addHook('onRequest', async (request, reply) => {
       try {
