@@ -5,8 +5,9 @@ import session from '@fastify/session'
 import t from 'tap'
 import { connect, refused } from '../helpers/client.ts'
 import { connectRaw, handshake } from '../helpers/raw.ts'
-import { echo, startServer, type App } from '../helpers/server.ts'
+import { echo, startServer } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
+import { lendToHandlers } from './lend-to-handlers.ts'
 
 void t.test('a hook that sends an error without returning the reply rejects', async (t) => {
   const later = (...args: any[]): void => { void turns().then(() => args.at(-1)()) }
@@ -34,23 +35,6 @@ void t.test('a hook that sends an error without returning the reply rejects', as
   const headers = { authorization: `Bearer ${app.jwt.sign({ sub: 'ann' })}` }
   t.equal(await (await connect(t, url('/'), { headers })).ask('hello'), 'hello')
 })
-
-/** Runs each handler with a resource, as for a transaction. Returns how many are in use. */
-function lendToHandlers (app: App): () => number {
-  let inUse = 0
-  app.addHook('onRoute', (route) => {
-    const { handler } = route
-    route.handler = async function (request, reply) {
-      inUse++
-      try {
-        return await handler.call(this, request, reply)
-      } finally {
-        inUse--
-      }
-    }
-  })
-  return () => inUse
-}
 
 void t.test('a wrapper that awaits the handler finishes behind a slow onSend hook', async (t) => {
   let inUse = (): number => NaN
