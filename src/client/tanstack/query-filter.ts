@@ -60,7 +60,7 @@ function findInput ({ queryKey, options }: CachedQuery, minPathLength: number): 
   const object = rest.find((part) => typeof part === 'object')
   if (object !== undefined) return object
   // A hydrated query has no function until it is shown, and its key may end with a name.
-  return options.queryFn ? rest.at(-1) : undefined
+  return options.queryFn ? rest[rest.length - 1] : undefined
 }
 
 function differs (actual: unknown, wanted: unknown): boolean {
