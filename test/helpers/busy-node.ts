@@ -1,15 +1,13 @@
-import type { FastifyInstance } from 'fastify'
 import { createClient } from 'redis'
 import { redisEngine } from '../../src/engines/redis-engine.ts'
 import type { Engine } from '../../src/index.ts'
+import { keepBusy } from './busy-rooms.ts'
 import { startProxy, type Proxy } from './proxy.ts'
 import {
   startServer, type App, type ServerOptions, type Teardown, type TestServer
 } from './server.ts'
 
 const ROUND_TRIP_MS = 20
-const ROOM_INTERVAL_MS = 2
-const OPEN_ROOMS = 90
 
 export interface BusyNodeOptions extends ServerOptions {
   /** Creates the engine for the broker at this port. Default: a Redis engine. */
@@ -42,20 +40,6 @@ export async function startDistantLink (t: Teardown, brokerPort: number): Promis
   const link = await startProxy(t, brokerPort)
   link.delayMs = ROUND_TRIP_MS / 2
   return link
-}
-
-/** Opens a room and closes an old one every 2 ms, until the test ends. */
-export function keepBusy (t: Teardown, { websock }: Pick<FastifyInstance, 'websock'>): void {
-  const listener = {}
-  let room = 0
-  const openRoom = (): void => {
-    websock.subscribe(`busy-${room}`, listener)
-    websock.unsubscribe(`busy-${room - OPEN_ROOMS}`, listener)
-    room++
-  }
-  openRoom()
-  const timer = setInterval(openRoom, ROOM_INTERVAL_MS)
-  t.teardown(() => clearInterval(timer))
 }
 
 function createRedisEngine (port: number): Engine {

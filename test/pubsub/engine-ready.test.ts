@@ -1,7 +1,7 @@
 // `engineReady` on a node where some subscription is always in flight.
 import type { Test } from 'tap'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
-import { keepBusy } from '../helpers/busy-node.ts'
+import { keepBusy } from '../helpers/busy-rooms.ts'
 import { startServer } from '../helpers/server.ts'
 import { test, type FrozenClock } from './frozen-clock.ts'
 
