@@ -23,6 +23,7 @@ const SOURCES = {
   'answer-writer.ts': 'answer/answer-writer.ts',
   'ask.ts': 'answer/ask.ts',
   'model.ts': 'answer/model.ts',
+  'broker.ts': 'chat/broker.ts',
   'chat.ts': 'chat/chat.ts',
   'chat-topics.ts': 'chat/chat-topics.ts',
   'rooms.ts': 'chat/rooms.ts',

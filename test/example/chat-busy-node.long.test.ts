@@ -1,0 +1,67 @@
+// The example chat on a node where some subscription is always in flight.
+import t, { type Test } from 'tap'
+import { natsEngine } from '../../src/engines/nats-engine.ts'
+import { startRedis } from '../helpers/brokers.ts'
+import { skipWithout } from '../helpers/browser.ts'
+import { startBusyNode, type BusyNode } from '../helpers/busy-node.ts'
+import { connect, type Client } from '../helpers/client.ts'
+import { natsHarness, openNats } from '../helpers/engines.ts'
+import { connectAdmin } from '../helpers/redis-clients.ts'
+import type { App } from '../helpers/server.ts'
+import { until } from '../helpers/until.ts'
+import { apiOf, loadPlugin, openClient } from './helpers.ts'
+
+const REDIS = { skip: skipWithout('redis-server') }
+const NATS = { skip: skipWithout('nats-server') }
+
+void t.test('on Redis, the chat acknowledges only what is published', REDIS, async (t) => {
+  const { port } = await startRedis(t)
+  const node = await startBusyNode(t, port, (app) => app.register(loadPlugin('chat/chat')))
+  const ann = await enter(t, node)
+  const waits = t.capture(node.app.websock, 'engineReady', node.app.websock.engineReady)
+  t.equal(await say(ann, 'one'), 'acknowledged')
+  t.strictSame(waits.args()[0], [{ timeoutMs: 200 }], 'it tries a short wait first')
+
+  const admin = await connectAdmin(t, port)
+  await admin.ask('ACL', 'SETUSER', 'default', '-publish')
+  await until(() => node.logs.some(({ msg }) => msg.startsWith('the broker refuses publications')))
+  // Redis would store the message, and confirm its retry without publishing it.
+  t.equal(await say(ann, 'two'), 1013)
+})
+
+void t.test('on NATS, both chats acknowledge only what is published', NATS, async (t) => {
+  const nats = await natsHarness(t)
+  const createEngine = async (port: number) => natsEngine(await openNats(t, port))
+  const node = await startBusyNode(t, nats.port, addChats, { createEngine })
+  const ann = await enter(t, node)
+  const bob = apiOf(openClient(t, node.url('/ws/rooms')))
+  t.equal(await say(ann, 'one'), 'acknowledged')
+  await t.resolves(bob.say({ room: 'lobby', text: 'one' }))
+
+  await nats.freezeBroker!()
+  const [outcome] = await Promise.all([
+    say(ann, 'two'),
+    t.rejects(bob.say({ room: 'lobby', text: 'two' }), { code: 'SERVICE_UNAVAILABLE' })
+  ])
+  t.equal(outcome, 1013)
+  await nats.thawBroker!()
+})
+
+async function addChats (app: App): Promise<void> {
+  await app.register(loadPlugin('chat/chat'))
+  await app.register(loadPlugin('chat/rooms'), { hasHistory: false })
+}
+
+async function enter (t: Test, node: BusyNode): Promise<Client> {
+  const client = await connect(t, node.url('/ws/chat/lobby?nick=ann'))
+  await client.next()
+  return client
+}
+
+/** Resolves with the close code if the message is not acknowledged. */
+async function say (client: Client, ref: string): Promise<'acknowledged' | number> {
+  client.send({ event: 'say', text: 'hello', ref })
+  const isAcknowledged = () => client.received.includes(JSON.stringify({ ref }))
+  await until(() => isAcknowledged() || client.socket.readyState === client.socket.CLOSED)
+  return isAcknowledged() ? 'acknowledged' : (await client.closed).code
+}
