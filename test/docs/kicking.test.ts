@@ -1,20 +1,13 @@
 // Runs the code of the guide on kicking clients, and the advice on unconfirmed revocations.
-import { transformSync } from 'esbuild'
 import type { FastifyRequest } from 'fastify'
 import t, { type Test } from 'tap'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
-import { findCodeBlock } from '../example/helpers.ts'
 import { connect } from '../helpers/client.ts'
 import { startRoute, startServer } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
+import { addGuide } from './kicking-guide.ts'
 
 const LOGGED_OUT = { code: 4401, reason: 'logged out' }
-
-const { code } = transformSync(findCodeBlock('docs/guides/kicking-clients.md', 'logOut'), {
-  loader: 'ts'
-})
-// eslint-disable-next-line no-new-func -- the code is a block of the guide
-const addGuide = new Function('app', 'loginOf', 'sessions', `${code}; return logOut`)
 
 /** `afterCheck` runs when a session has been read, and can delay it like a slow database. */
 function createCluster (t: Test, afterCheck = async (): Promise<void> => {}) {
@@ -65,6 +58,22 @@ void t.test("logOut on a new node closes only that user's connections", async (t
   t.strictSame(await ann.closed, LOGGED_OUT)
   t.equal(node.app.websock.presence('user bob').length, 1)
   t.strictSame([node.logs, worker.logs], [[], []])
+})
+
+void t.test('logOut closes the connections that it knows before it waits', async (t) => {
+  const { startNode } = createCluster(t)
+  const [near, far] = [await startNode(), await startNode()]
+  const tabs = [await near.connectAs('ann'), await far.connectAs('ann')]
+  await until(() => near.app.websock.presence('user ann').length === 2)
+  const timeout = gate()
+  t.capture(near.app.websock, 'engineReady', () => timeout.opened.then(() => true))
+
+  const loggingOut = near.logOut('ann')
+  await until(() => tabs.every(({ socket }) => socket.readyState === socket.CLOSED))
+  t.strictSame(await Promise.all(tabs.map(({ closed }) => closed)), [LOGGED_OUT, LOGGED_OUT])
+  timeout.open()
+  await loggingOut
+  t.strictSame([near.logs, far.logs], [[], []])
 })
 
 void t.test('a node closes the connection after an outage in which it missed logOut', async (t) => {
