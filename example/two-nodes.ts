@@ -1,6 +1,7 @@
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import Fastify from 'fastify'
 import websock from 'fastify-websock'
 import { chat } from './chat/chat.ts'
@@ -26,13 +27,19 @@ async function startNode (port: number): Promise<void> {
   await app.register(rooms, { hasHistory: hasHistory(engine) })
   await app.register(chat)
   await app.register(pages, { folder: join(__dirname, '..', 'pages') })
-  app.get('/healthz', (_request, reply) => reply.code(app.websock.ready() ? 200 : 503).send())
+  // A node that has been ready stays healthy, also while it is busy and during a broker outage.
+  let hasBeenReady = false
+  app.get('/healthz', (_request, reply) => reply.code(hasBeenReady ? 200 : 503).send())
 
   const address = await app.listen({ host: '127.0.0.1', port })
   void firstSignal().then(shutDown)
   // Chat clients that connect before the engine is ready may get 1013, and reconnect.
-  await app.websock.engineReady()
+  hasBeenReady = await app.websock.engineReady()
   console.log(`node ${process.pid}: ${address}/chat`)
+  while (!hasBeenReady && app.server.listening) {
+    await sleep(100)
+    hasBeenReady = await app.websock.engineReady({ timeoutMs: 2000 })
+  }
 }
 
 async function main (): Promise<void> {

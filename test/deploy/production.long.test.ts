@@ -6,10 +6,13 @@ import t, { type Test } from 'tap'
 import type { Fault } from '../fixtures/production-routes.ts'
 import { startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
+import { startDistantLink } from '../helpers/busy-node.ts'
 import { connect, refused } from '../helpers/client.ts'
 import { isRefused, openUnusedSocket } from '../helpers/tcp.ts'
 import { until } from '../helpers/until.ts'
-import { copyRecipe, runCopy, startCopy, type ProductionServer } from './production.ts'
+import {
+  copyRecipe, engineOf, makeBusy, runCopy, startCopy, type ProductionServer
+} from './production.ts'
 
 const LOAD_BALANCER_DELAY_MS = 5_000
 const REQUESTS_TIMEOUT_MS = 10_000
@@ -42,6 +45,24 @@ void t.test('the production server', {
       untilNotListening: () => until(() => isRefused(port))
     }
   }
+
+  await t.test('stays ready while it is busy and without Redis, until SIGTERM', async (t) => {
+    const link = await startDistantLink(t, redisPort)
+    const server = await startCopy(t, file, { redisPort: link.port })
+    const { child, port } = server.process
+    const readiness = async () => (await fetch(`http://127.0.0.1:${port}/ready`)).status
+
+    await makeBusy(server)
+    await until(async () => !(await engineOf(server)).ready)
+    t.equal(await readiness(), 200, 'while busy')
+
+    link.disconnect()
+    await until(async () => !(await engineOf(server)).connected)
+    t.equal(await readiness(), 200, 'during the outage')
+
+    child.kill('SIGTERM')
+    await t.resolves(until(async () => await readiness() === 503), 'not after the signal')
+  })
 
   await t.test('serves HTTP during the drain, and ignores a second signal', async (t) => {
     const server = await start(t)

@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { buildSync } from 'esbuild'
+import type { EngineStats } from '../../src/server/telemetry/stats.ts'
 import { readPage, RECIPES, ROOT } from '../docs/pages.ts'
 import type { Fault } from '../fixtures/production-routes.ts'
 import { killAtExit, ServerProcess } from '../helpers/server-process.ts'
@@ -70,6 +71,16 @@ export async function startCopy (...args: Parameters<typeof runCopy>): Promise<P
   const server = runCopy(...args)
   server.process.port = await server.process.next<number>('ready', 60_000)
   return server
+}
+
+/** From now on, rooms open and close on this copy without a pause. */
+export async function makeBusy ({ process: { port } }: ProductionServer): Promise<void> {
+  await fetch(`http://127.0.0.1:${port}/busy`, { method: 'POST' })
+}
+
+export async function engineOf ({ process: { port } }: ProductionServer): Promise<EngineStats> {
+  const response = await fetch(`http://127.0.0.1:${port}/engine`)
+  return await response.json() as EngineStats
 }
 
 function replace (source: string, part: string, replacement: string): string {

@@ -1,0 +1,54 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { RECIPES } from '../docs/pages.ts'
+import { findCodeBlock } from '../example/helpers.ts'
+import { createFolder, findFreePort } from '../helpers/brokers.ts'
+import { killAtExit } from '../helpers/server-process.ts'
+import type { Teardown } from '../helpers/server.ts'
+import { isRefused } from '../helpers/tcp.ts'
+import { until } from '../helpers/until.ts'
+
+export interface Haproxy {
+  readonly url: string
+  /** Resolves with the number of health checks that each server has failed while it was up. */
+  countFailedChecks (): Promise<number[]>
+}
+
+/** Starts an HAProxy with the health check of the production recipe. It retries no request. */
+export async function startHaproxy (t: Teardown, ports: readonly number[]): Promise<Haproxy> {
+  const port = await findFreePort()
+  const file = join(createFolder(t), 'haproxy.cfg')
+  await writeFile(file, `
+    defaults
+      mode http
+      retries 0
+      timeout connect 5s
+      timeout client 75s
+      timeout server 75s
+    frontend web
+      bind 127.0.0.1:${port}
+      stats uri /stats
+      default_backend app
+    backend app
+      ${findCodeBlock(`${RECIPES}/production.md`, 'httpchk')}
+      ${ports.map((each) => `server node-${each} 127.0.0.1:${each}`).join('\n')}\n`)
+  const child = spawn('haproxy', ['-f', file], { stdio: ['ignore', 'inherit', 'inherit'] })
+  killAtExit(child)
+  const exited = once(child, 'exit')
+  t.teardown(async () => {
+    child.kill('SIGKILL')
+    await exited
+  })
+  await until(async () => !await isRefused(port))
+
+  const url = `http://127.0.0.1:${port}`
+  async function countFailedChecks (): Promise<number[]> {
+    const csv = await (await fetch(`${url}/stats;csv`)).text()
+    const [columns = [], ...rows] = csv.split('\n').map((line) => line.split(','))
+    const servers = rows.filter(([, name]) => name?.startsWith('node-'))
+    return servers.map((row) => Number(row[columns.indexOf('chkfail')]))
+  }
+  return { url, countFailedChecks }
+}

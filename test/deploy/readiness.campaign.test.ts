@@ -1,0 +1,79 @@
+// The readiness checks of the recipe "A production server" and of two-nodes.ts, in real time.
+import { join } from 'node:path'
+import { setTimeout as later } from 'node:timers/promises'
+import t, { type Test } from 'tap'
+import { ROOT } from '../docs/pages.ts'
+import { createRedis, startRedis } from '../helpers/brokers.ts'
+import { skipWithout } from '../helpers/browser.ts'
+import { startDistantLink } from '../helpers/busy-node.ts'
+import { connect } from '../helpers/client.ts'
+import { startProgram } from '../helpers/example.ts'
+import { until } from '../helpers/until.ts'
+import { startHaproxy } from './haproxy.ts'
+import { startPosts } from './posts.ts'
+import { copyRecipe, engineOf, makeBusy, startCopy } from './production.ts'
+
+const PHASE_MS = 15_000
+const OPTIONS = { skip: skipWithout('redis-server'), timeout: 300_000 }
+
+void t.test('two busy nodes behind HAProxy fail no request, also during a Redis outage', {
+  ...OPTIONS, skip: OPTIONS.skip || skipWithout('haproxy')
+}, async (t) => {
+  const file = copyRecipe(t, 'real')
+  const redis = await startRedis(t)
+  const { port: redisPort } = await startDistantLink(t, redis.port)
+  const nodes = [await startCopy(t, file, { redisPort }), await startCopy(t, file, { redisPort })]
+  const haproxy = await startHaproxy(t, nodes.map(({ process }) => process.port))
+
+  async function runPhase (t: Test, begin: () => Promise<unknown>, connected: boolean) {
+    const stopPosts = startPosts(t, `${haproxy.url}/orders`)
+    await begin()
+    for (const node of nodes) {
+      await until(async () => {
+        const engine = await engineOf(node)
+        return engine.connected === connected && !engine.ready
+      })
+    }
+    await later(PHASE_MS)
+    t.strictSame(Object.keys(await stopPosts()), ['204'], 'every request is served')
+    t.strictSame(await haproxy.countFailedChecks(), [0, 0], 'no health check has failed')
+  }
+
+  await t.test('busy', OPTIONS, (t) => runPhase(t, () => Promise.all(nodes.map(makeBusy)), true))
+  await t.test('Redis is killed', OPTIONS, (t) => runPhase(t, () => redis.kill(), false))
+  await t.test('Redis is restarted', OPTIONS, (t) => runPhase(t, () => redis.start(), true))
+})
+
+void t.test('a node that starts without Redis becomes ready while busy', OPTIONS, async (t) => {
+  const redis = await createRedis(t)
+  const { port: redisPort } = await startDistantLink(t, redis.port)
+  const node = await startCopy(t, copyRecipe(t, 'real'), { redisPort })
+  const url = `http://127.0.0.1:${node.process.port}/ready`
+  await makeBusy(node)
+  t.equal(await statusOf(url), 503)
+
+  await redis.start()
+  await t.resolves(until(async () => await statusOf(url) === 200))
+})
+
+void t.test('a node of two-nodes.ts is healthy once it has been ready', OPTIONS, async (t) => {
+  const redis = await createRedis(t)
+  const node = await startProgram(t, ['node', 'two-nodes.js', '0'], join(ROOT, 'example/dist'), {
+    REDIS_URL: `redis://127.0.0.1:${redis.port}`
+  })
+  const url = node.http('/healthz')
+  t.equal(await statusOf(url), 503)
+
+  await redis.start()
+  await until(async () => await statusOf(url) === 200)
+  const ann = await connect(t, node.ws('/ws/chat/lobby?nick=ann'))
+  await ann.next()
+  await redis.kill()
+  ann.send({ event: 'say', text: 'hello', ref: 'a' })
+  t.equal((await ann.closed).code, 1013, 'the node has noticed the outage')
+  t.equal(await statusOf(url), 200)
+})
+
+async function statusOf (url: string): Promise<number> {
+  return (await fetch(url)).status
+}
