@@ -2,7 +2,7 @@
 
 const { execFileSync, spawnSync } = require('node:child_process')
 const fs = require('node:fs')
-const { join } = require('node:path')
+const { dirname, join } = require('node:path')
 
 const ROOT = join(__dirname, '../..')
 const LOADER = 'test/helpers/transpile.cjs'
@@ -11,7 +11,7 @@ const LOADER = 'test/helpers/transpile.cjs'
  * Creates the folder `tree` with the tests, example and docs of a commit, and the current version
  * of everything else.
  */
-function checkOut ({ version, commit, tree }) {
+function checkOut ({ version, commit, tree, packages = {} }) {
   fs.mkdirSync(tree)
   for (const name of fs.readdirSync(ROOT)) {
     if (/^(\..*|node_modules|test|example|docs|\w+\.md)$/.test(name)) continue
@@ -24,6 +24,15 @@ function checkOut ({ version, commit, tree }) {
   const hook = JSON.stringify(join(__dirname, 'accept-additions.js'))
   fs.appendFileSync(join(tree, LOADER), `require(${hook}).acceptAdditions('${version}')\n`)
   fs.symlinkSync(join(ROOT, 'node_modules'), join(tree, 'node_modules'))
+  for (const [name, alias] of Object.entries(packages)) linkForTests(tree, name, alias)
+}
+
+/** Makes the tests' imports of a package load the version that is installed as `alias`. */
+function linkForTests (tree, name, alias) {
+  const link = join(tree, 'test/node_modules', name)
+  fs.mkdirSync(dirname(link), { recursive: true })
+  // A dangling link would silently fall back to the current version.
+  fs.symlinkSync(fs.realpathSync(join(ROOT, 'node_modules', alias)), link)
 }
 
 /** Returns `['index.js']` if the commit has that file: `git archive` fails on a missing path. */
