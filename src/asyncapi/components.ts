@@ -1,10 +1,9 @@
 import { createHash } from 'node:crypto'
+import { isRecord } from '../wire/objects.ts'
 import {
   enter, hasId, isOnlyReference, refOf, resolve, type Located
 } from '../server/messages/references.ts'
-import {
-  forEachChild, isObject, toObject, type SchemaObject
-} from '../server/messages/subschemas.ts'
+import { forEachChild, toObject, type SchemaObject } from '../server/messages/subschemas.ts'
 import { copySchema, stringify } from './json-schema.ts'
 import type { DocumentSchema } from './types.ts'
 
@@ -64,7 +63,7 @@ export class Components {
   }
 
   #convert (schema: unknown, parent: Located, isInline = false): DocumentSchema | boolean {
-    if (!isObject(schema)) return schema !== false
+    if (!isRecord(schema)) return schema !== false
     const located = enter(schema, parent)
     if (!isInline && hasId(schema)) return toReference(this.#name(located, '#'))
     const copy = copySchema(schema, (child) => this.#convert(child, located))

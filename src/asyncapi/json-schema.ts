@@ -1,5 +1,6 @@
+import { isRecord } from '../wire/objects.ts'
 import {
-  copyChildren, hasSubschemas, isObject, toObject, type SchemaObject
+  copyChildren, hasSubschemas, toObject, type SchemaObject
 } from '../server/messages/subschemas.ts'
 import type { DocumentSchema } from './types.ts'
 
@@ -55,7 +56,7 @@ export function toJsonSchema (
 ): SchemaObject {
   if (typeof schema === 'boolean') return toObject(schema)
   // Schemas of some libraries are functions or classes.
-  if (!isObject(schema) && typeof schema !== 'function') {
+  if (!isRecord(schema) && typeof schema !== 'function') {
     throw new TypeError(`${typeof schema} is not a schema: pass a schema object`)
   }
   if (isStandard(schema)) {
@@ -63,7 +64,7 @@ export function toJsonSchema (
     const libraryOptions = { unrepresentable: 'any', ...hasDates && { override: describeZodDate } }
     const options = vendor === 'zod' ? { libraryOptions } : {}
     const converted = jsonSchema?.[side]({ target: 'draft-07', ...options })
-    if (isObject(converted)) return converted
+    if (isRecord(converted)) return converted
   }
   const prototype: unknown = Object.getPrototypeOf(schema)
   if (isStandard(schema) || (prototype !== Object.prototype && prototype !== null)) {
@@ -87,7 +88,7 @@ function describeZodDate ({ zodSchema, jsonSchema }: ZodConversion): void {
 
 /** Returns the library of a Standard Schema, such as `zod`. */
 export function vendorOf (schema: unknown): string | undefined {
-  return isObject(schema) && isStandard(schema) ? schema['~standard'].vendor : undefined
+  return isRecord(schema) && isStandard(schema) ? schema['~standard'].vendor : undefined
 }
 
 /**
@@ -154,5 +155,5 @@ export function stringify (value: unknown): string | undefined {
 }
 
 function isStandard (schema: object): schema is StandardSchema {
-  return '~standard' in schema && isObject(schema['~standard'])
+  return '~standard' in schema && isRecord(schema['~standard'])
 }

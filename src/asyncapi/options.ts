@@ -1,6 +1,7 @@
 import type { FastifySchema } from 'fastify'
+import { isRecord } from '../wire/objects.ts'
 import {
-  checkOptions, FUNCTION, isFunction, isRecord, ownOptions, type OptionTable
+  checkOptions, FUNCTION, isFunction, ownOptions, type OptionTable
 } from '../server/options/check.ts'
 import type { BuildLocalReference } from './components.ts'
 import type {

@@ -1,4 +1,4 @@
-import { isObject } from './model.mjs'
+import { isRecord } from './model.mjs'
 
 /** Values nested deeper than this are left to the server's validation. */
 const MAX_DEPTH = 64
@@ -32,7 +32,7 @@ export function check (schema, value, model, path = '', depth = 0) {
   if (typeof value === 'string') checkString(schema, value, report)
   else if (typeof value === 'number') checkNumber(schema, value, report)
   else if (Array.isArray(value)) checkArray(schema, value, report, checkChild, problemsOf)
-  else if (isObject(value)) checkObject(schema, value, report, checkChild, problemsOf)
+  else if (isRecord(value)) checkObject(schema, value, report, checkChild, problemsOf)
   checkCombinations(schema, report, add, problemsOf)
   return problems
 }
@@ -126,7 +126,7 @@ function isOfType (value, type) {
   switch (type) {
     case 'null': return value === null
     case 'array': return Array.isArray(value)
-    case 'object': return isObject(value)
+    case 'object': return isRecord(value)
     case 'integer': return Number.isInteger(value)
     case 'number': return typeof value === 'number'
     case 'string': return typeof value === 'string'
@@ -149,7 +149,7 @@ function equal (a, b) {
   if (Array.isArray(a)) {
     return Array.isArray(b) && a.length === b.length && a.every((item, i) => equal(item, b[i]))
   }
-  if (!isObject(a) || !isObject(b)) return false
+  if (!isRecord(a) || !isRecord(b)) return false
   const keys = Object.keys(a)
   return (
     keys.length === Object.keys(b).length &&

@@ -3,7 +3,7 @@ import { withDates } from './dates.mjs'
 import { h, inline } from './dom.mjs'
 import { createForm } from './form.mjs'
 import { Log } from './log.mjs'
-import { isObject } from './model.mjs'
+import { isRecord } from './model.mjs'
 import { parse, parseBytes, show } from './payload.mjs'
 import { isCall, isRequest, RequestTracker, withRef } from './requests.mjs'
 import { sample } from './sample.mjs'
@@ -172,7 +172,7 @@ export class Console {
     // The tracker must see every message, including those that the log skips during a flood.
     const value = parseData(data)?.value
     const tracked = this.#requests?.received(value) ?? {}
-    if (isObject(value) && value.ref !== undefined) this.#prepareAnswer(value)
+    if (isRecord(value) && value.ref !== undefined) this.#prepareAnswer(value)
     this.#log.add('down', () => ({
       ...describe(data),
       ...tracked.name === undefined && this.#identify(data),
@@ -193,7 +193,7 @@ export class Console {
       this.#fill(0)
     }
     const prepared = parse(this.#editor.value)?.value
-    if (!isObject(prepared)) return
+    if (!isRecord(prepared)) return
     this.#editor.value = JSON.stringify({ ...prepared, ref: question.ref }, null, 2)
     this.#isEdited = true
     this.#validate()

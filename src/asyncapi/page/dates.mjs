@@ -1,5 +1,5 @@
 import { check } from './check.mjs'
-import { isObject } from './model.mjs'
+import { isRecord } from './model.mjs'
 import { appendField, parse } from './payload.mjs'
 
 /** Ends the search in a schema that includes itself through `allOf` or a union. */
@@ -8,7 +8,7 @@ const MAX_DEPTH = 64
 /** Adds `$dates` to the JSON of a frame that has dates, unless it is already there. */
 export function withDates (text, schema, model) {
   const value = parse(text)?.value
-  if (!isObject(value) || '$dates' in value) return text
+  if (!isRecord(value) || '$dates' in value) return text
   const tree = findDates([schema], value, model)
   return tree === undefined ? text : appendField(text, '$dates', tree)
 }
@@ -28,7 +28,7 @@ function findDates (given, value, model) {
 
 /** Returns a schema with its `allOf` parts, and the first alternative that the value matches. */
 function applicable (given, value, model, depth = 0) {
-  if (!isObject(given) || depth > MAX_DEPTH) return []
+  if (!isRecord(given) || depth > MAX_DEPTH) return []
   const schema = model.resolve(given)
   const alternative = (schema.anyOf ?? schema.oneOf)
     ?.find((member) => check(member, value, model).length === 0)

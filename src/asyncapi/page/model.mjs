@@ -83,7 +83,7 @@ function rankOf ({ messages }) {
   return all.every(isRaw) ? 2 : 1
 }
 
-export function isObject (value) {
+export function isRecord (value) {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 

@@ -1,6 +1,6 @@
 import { CallRow } from './call-row.mjs'
 import { h } from './dom.mjs'
-import { isObject } from './model.mjs'
+import { isRecord } from './model.mjs'
 import { appendField, parse } from './payload.mjs'
 
 /** A call is listed, so that it can be cancelled, when it has had no reply for this long. */
@@ -40,7 +40,7 @@ export class RequestTracker {
 
   /** Records a sent message. `message` is its description in the document. */
   sent (message, value) {
-    if (!isObject(value)) return {}
+    if (!isRecord(value)) return {}
     if (message['x-role'] === 'leave') return { tag: this.#leave(value.$leave)?.label }
     if (message.key === 'ack') return { tag: this.#findPending(value.$ack)?.label }
     if (!isRequest(message)) return {}
@@ -76,7 +76,7 @@ export class RequestTracker {
   // ── received messages
 
   received (value) {
-    if (!isObject(value)) return {}
+    if (!isRecord(value)) return {}
     if ('$reply' in value) return this.#handleReply(value)
     if ('$ended' in value) return this.#handleEnded(value)
     const call = '$to' in value &&
@@ -191,7 +191,7 @@ export function isCall (message) {
  */
 export function withRef (text) {
   const value = parse(text)?.value
-  if (!isObject(value) || (value.ref ?? '') !== '') return text
+  if (!isRecord(value) || (value.ref ?? '') !== '') return text
   const [random] = crypto.getRandomValues(new BigUint64Array(1))
   // If the text has an empty ref, this later property overrides it.
   return appendField(text, 'ref', random.toString(36))

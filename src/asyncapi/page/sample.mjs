@@ -1,4 +1,4 @@
-import { isObject } from './model.mjs'
+import { isRecord } from './model.mjs'
 
 const MAX_DEPTH = 8
 const FORMATS = {
@@ -17,7 +17,7 @@ const FORMATS = {
 /** Generates a small value that matches a schema, preferring the schema's examples and defaults. */
 export function sample (given, model, depth = 0) {
   const schema = model.resolve(given)
-  if (!isObject(schema)) return null
+  if (!isRecord(schema)) return null
   if (Array.isArray(schema.examples) && schema.examples.length > 0) return schema.examples[0]
   if ('default' in schema) return schema.default
   if ('const' in schema) return schema.const
@@ -25,7 +25,7 @@ export function sample (given, model, depth = 0) {
   const alternatives = schema.anyOf ?? schema.oneOf
   if (Array.isArray(alternatives)) {
     const kind = sample(simplest(alternatives, model), model, depth + 1)
-    return isObject(kind) && schema.properties !== undefined
+    return isRecord(kind) && schema.properties !== undefined
       ? { ...sampleObject(schema, model, depth), ...kind }
       : kind
   }
@@ -76,7 +76,7 @@ function typeOf (schema) {
 function sampleObject ({ properties = {}, required = [] }, model, depth) {
   if (depth > MAX_DEPTH) return {}
   const hasValue = (property) =>
-    isObject(property) && ('const' in property || 'default' in property || 'examples' in property)
+    isRecord(property) && ('const' in property || 'default' in property || 'examples' in property)
   const keys = Object.keys(properties).filter((key) =>
     required.includes(key) || hasValue(properties[key]))
   return Object.fromEntries([...new Set([...keys, ...required])].map((key) =>

@@ -1,5 +1,5 @@
 import { disclosure, h, hashOf, inline } from './dom.mjs'
-import { isObject, nameOf } from './model.mjs'
+import { isRecord, nameOf } from './model.mjs'
 
 const SIMPLE = new Set(['string', 'number', 'integer', 'boolean', 'null'])
 const MAX_CHOICES = 12
@@ -14,7 +14,7 @@ export function showSchema (schema, model) {
 
 /** Renders a schema's properties, items and alternatives. */
 function fields (given, model) {
-  if (!isObject(given) || given.$ref !== undefined) return []
+  if (!isRecord(given) || given.$ref !== undefined) return []
   const { properties = {}, patternProperties = {}, additionalProperties, required = [] } = given
   const { items, allOf = [], anyOf, oneOf, not } = given
   const rows = [
@@ -22,7 +22,7 @@ function fields (given, model) {
       field('li', key, property, required.includes(key), model)),
     ...Object.entries(patternProperties).map(([pattern, property]) =>
       field('li', `/${pattern}/`, property, false, model)),
-    ...isObject(additionalProperties)
+    ...isRecord(additionalProperties)
       ? [field('li', 'additional properties', additionalProperties, false, model)]
       : []
   ]
@@ -31,11 +31,11 @@ function fields (given, model) {
     additionalProperties === false && rows.length > 0 && h('p.quiet', 'No additional properties.'),
     Array.isArray(items) &&
       h('ul', items.map((item, i) => field('li', `[${i}]`, item, true, model))),
-    isObject(items) && !isSimple(items) && fields(items, model),
+    isRecord(items) && !isSimple(items) && fields(items, model),
     allOf.map((part) => field('div.part', 'all of', part, false, model)),
     alternatives(anyOf, 'any of', model),
     alternatives(oneOf, 'one of', model),
-    isObject(not) && field('div.part', 'not', not, false, model)
+    isRecord(not) && field('div.part', 'not', not, false, model)
   ]
 }
 
@@ -69,7 +69,7 @@ function aboutOf ({ title, description }) {
 
 /** Renders the type of a schema, with links to named schemas. */
 function typeText (schema) {
-  if (!isObject(schema)) return schema === false ? 'never' : 'any'
+  if (!isRecord(schema)) return schema === false ? 'never' : 'any'
   const { $ref, enum: values, items, properties, allOf } = schema
   if ($ref !== undefined) return h('a', { href: hashOf('schemas', nameOf(schema)) }, nameOf(schema))
   if ('const' in schema) return JSON.stringify(schema.const)
@@ -90,7 +90,7 @@ function typeText (schema) {
 
 /** True if the type of a schema fits on one line. */
 function isSimple (schema) {
-  if (!isObject(schema)) return true
+  if (!isRecord(schema)) return true
   if (schema.$ref !== undefined || 'const' in schema || Array.isArray(schema.enum)) return true
   return (
     [schema.type].flat().every((type) => SIMPLE.has(type)) &&
@@ -101,7 +101,7 @@ function isSimple (schema) {
 
 /** Summarizes the constraints of a schema, such as `1 to 500 characters`. */
 export function constraintsOf (schema) {
-  if (!isObject(schema)) return ''
+  if (!isRecord(schema)) return ''
   const range = (low, high, unit) => {
     if (low === high) return low === undefined ? '' : `${low}${unit}`
     if (low === undefined) return `at most ${high}${unit}`

@@ -1,4 +1,5 @@
 import type { Signature } from '../../wire/procedure.ts'
+import { isRecord } from '../../wire/objects.ts'
 import type { CachedQuery } from './query-cache.ts'
 import { findPathLength } from './query-key.ts'
 
@@ -72,8 +73,4 @@ function differs (actual: unknown, wanted: unknown): boolean {
 
 function isScalar (value: unknown): boolean {
   return typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean'
-}
-
-function isRecord (value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }

@@ -1,5 +1,6 @@
+import { isRecord } from '../../wire/objects.ts'
 import { isPlainObject } from '../foreign-value.ts'
-import { forEachChild, hasSubschemas, isLibrarySchema, isObject } from './subschemas.ts'
+import { forEachChild, hasSubschemas, isLibrarySchema } from './subschemas.ts'
 
 /** Completes "it is …". */
 export const BARE_SHAPE = 'a plain object of schemas, and not a schema itself: wrap it in ' +
@@ -18,12 +19,12 @@ export function isBareShape (value: unknown, parents: readonly unknown[] = []): 
 /** A field may have the name of a keyword, as in `{ items: z.array(Item) }`. */
 function isField ([key, child]: [string, unknown]): boolean {
   const isKeyword = hasSubschemas(key) || DATA_KEYWORDS.includes(key)
-  return !isKeyword || (isObject(child) && isLibrarySchema(child))
+  return !isKeyword || (isRecord(child) && isLibrarySchema(child))
 }
 
 /** Returns a JSON Schema's own bare shape or the first one inside it, if there is one. */
 export function findBareShape (schema: object): object | undefined {
-  const schemas = new Set([schema].filter(isObject))
+  const schemas = new Set([schema].filter(isRecord))
   // The loop also visits the schemas that it adds.
   for (const each of schemas) {
     if (isBareShape(each)) return each
@@ -33,7 +34,7 @@ export function findBareShape (schema: object): object | undefined {
 }
 
 function isSchema (value: unknown): boolean {
-  if (!isObject(value)) return false
+  if (!isRecord(value)) return false
   if (isLibrarySchema(value) || '~kind' in value) return true
   const { type, $ref, anyOf, oneOf, allOf } = value
   return [type, $ref, anyOf, oneOf, allOf, value.enum]

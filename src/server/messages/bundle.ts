@@ -1,10 +1,9 @@
+import { isRecord } from '../../wire/objects.ts'
 import { findDiscriminator, hasOnlyType, type Literal } from './discriminator.ts'
 import {
   conjunctsOf, dereference, enter, isSharedReference, resolve, type Located
 } from './references.ts'
-import {
-  cloneSchema, copyChildren, forEachChild, isObject, type SchemaObject
-} from './subschemas.ts'
+import { cloneSchema, copyChildren, forEachChild, type SchemaObject } from './subschemas.ts'
 import { flatten } from './union.ts'
 
 /*
@@ -140,7 +139,7 @@ class Bundler {
     const replaced = union === undefined ? [] : UNION_KEYWORDS
     const copy = cloneSchema(located.schema, [...IDENTIFIERS, ...replaced])
     const copyChild = (child: unknown): unknown =>
-      isObject(child) ? this.#copy(enter(child, located)) : child
+      isRecord(child) ? this.#copy(enter(child, located)) : child
     for (const [keyword, value] of Object.entries(copy)) {
       copy[keyword] = copyChildren(keyword, value, copyChild) ?? value
     }

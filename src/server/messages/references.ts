@@ -1,4 +1,5 @@
-import { forEachChild, isObject, toObject, type SchemaObject } from './subschemas.ts'
+import { isRecord } from '../../wire/objects.ts'
+import { forEachChild, toObject, type SchemaObject } from './subschemas.ts'
 
 /** A schema together with what is needed to resolve its `$ref`s. */
 export interface Located {
@@ -43,7 +44,7 @@ function indexShared (schemas: readonly unknown[]): SharedIndex {
   const own = new Map<string, Located>()
   const index: Index = { own, shared: undefined }
   for (const schema of schemas) {
-    if (isObject(schema)) collect(schema, { schema: {}, base: ROOT, index }, own)
+    if (isRecord(schema)) collect(schema, { schema: {}, base: ROOT, index }, own)
   }
   return index
 }

@@ -1,7 +1,8 @@
+import { isRecord } from '../../wire/objects.ts'
 import { looksThenable, toJson } from '../foreign-value.ts'
 import { literalsOf } from './discriminator.ts'
 import { conjunctsOf, enter, resolve, type Located } from './references.ts'
-import { alternativesOf, isObject, toObject, type SchemaObject } from './subschemas.ts'
+import { alternativesOf, toObject, type SchemaObject } from './subschemas.ts'
 
 /** Throws a TypeError when JSON cannot represent a part of the value. */
 type CheckSendable = (value: unknown) => void
@@ -63,7 +64,7 @@ class CheckBuilder {
 
   #buildProperties (located: Located): CheckSendable | undefined {
     const { properties } = located.schema
-    if (!isObject(properties)) return undefined
+    if (!isRecord(properties)) return undefined
     const checks = Object.entries(properties)
       .map(([name, child]) => [name, this.#buildChild(child, located)] as const)
     // The serializer reads declared properties from any object, such as the `message` of an error.

@@ -1,3 +1,5 @@
+import { isRecord } from '../../wire/objects.ts'
+
 /** A JSON Schema as an object; `true` and `false` are `{}` and `{ not: {} }`. */
 export type SchemaObject = Readonly<Record<string, unknown>>
 
@@ -27,14 +29,9 @@ const MAP = new Set([
   'properties'
 ])
 
-/** Tells whether a value is an object and not an array, as a JSON Schema is. */
-export function isObject (value: unknown): value is SchemaObject {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
-}
-
 /** Converts the boolean schemas `true` and `false` to objects. */
 export function toObject (schema: unknown): SchemaObject {
-  if (isObject(schema)) return schema
+  if (isRecord(schema)) return schema
   return schema === false ? { not: {} } : {}
 }
 
@@ -45,7 +42,7 @@ export function hasSubschemas (keyword: string): boolean {
 /** Calls `visit` for each direct subschema that is an object. */
 export function forEachChild (schema: SchemaObject, visit: (child: SchemaObject) => void): void {
   for (const [keyword, value] of Object.entries(schema)) {
-    copyChildren(keyword, value, (child) => { if (isObject(child)) visit(child) })
+    copyChildren(keyword, value, (child) => { if (isRecord(child)) visit(child) })
   }
 }
 
@@ -56,11 +53,11 @@ export function copyChildren (
   convert: (child: unknown) => unknown
 ): unknown {
   if (LIST.has(keyword) && Array.isArray(value) && value.length > 0) return value.map(convert)
-  if (MAP.has(keyword) && isObject(value)) {
+  if (MAP.has(keyword) && isRecord(value)) {
     return Object.fromEntries(Object.entries(value).map(([key, item]) =>
       [key, Array.isArray(item) ? item : convert(item)]))
   }
-  const isSchema = typeof value === 'boolean' || isObject(value)
+  const isSchema = typeof value === 'boolean' || isRecord(value)
   return SCHEMA.has(keyword) && isSchema ? convert(value) : undefined
 }
 

@@ -1,3 +1,4 @@
+import { isRecord } from '../../wire/objects.ts'
 import { ignoreRejection } from '../foreign-value.ts'
 import { getOrAdd } from '../maps.ts'
 import { copyWithCallbacks, mayReturnPromise, type Callback } from './zod-callbacks.ts'
@@ -109,10 +110,9 @@ function buildObjectParse (schema: ZodSchema, copyChild: (child: ZodSchema) => Z
   return (payload, context) => {
     const { value } = payload
     // zod rejects anything else before it looks at a field.
-    const isObject = typeof value === 'object' && value !== null && !Array.isArray(value)
-    if (!isObject) return finish(payload, context, [])
+    if (!isRecord(value)) return finish(payload, context, [])
     const outcomes =
-      runs.map(({ key, run }) => run({ value: (value as Fields)[key], issues: [] }, context))
+      runs.map(({ key, run }) => run({ value: value[key], issues: [] }, context))
     if (!outcomes.some((outcome) => outcome instanceof Promise)) {
       return finish(payload, context, outcomes)
     }

@@ -1,4 +1,5 @@
 import { inspect } from 'node:util'
+import { isRecord } from '../../wire/objects.ts'
 import { FST_WEBSOCK_INVALID_OPTION, FST_WEBSOCK_UNKNOWN_OPTION } from '../errors.ts'
 
 /** A validation rule for an option's value. */
@@ -122,10 +123,6 @@ export function optionsOf (table: Readonly<Record<string, readonly [Rule, unknow
       value[name] === undefined ||
       (Object.hasOwn(table, name) && table[name]?.[0].validate(value[name]) === true))
   }
-}
-
-export function isRecord (value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
 export function isFunction (value: unknown): boolean {

@@ -1,6 +1,6 @@
 import type { FastifyRequest } from 'fastify'
 import { HANDOVER_PARAMETER } from '../../wire/handover.ts'
-import { isRecord } from '../options/check.ts'
+import { isRecord } from '../../wire/objects.ts'
 
 const TOKEN_IN_URL = new RegExp(`[?&](${HANDOVER_PARAMETER}=\\w{1,64})(?:&|$)`)
 

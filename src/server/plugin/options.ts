@@ -1,8 +1,9 @@
 import { withoutOldOptions, type Current } from '../deprecated.ts'
 import { FST_WEBSOCK_INVALID_OPTION } from '../errors.ts'
 import { isCodec } from '../../wire/codec.ts'
+import { isRecord } from '../../wire/objects.ts'
 import {
-  checkOptions, isRecord, ownOptions, resolveOptions, show, withDefaults, withoutUndefined
+  checkOptions, ownOptions, resolveOptions, show, withDefaults, withoutUndefined
 } from '../options/check.ts'
 import {
   COMPRESS_OPTIONS, DRAIN_OPTIONS, PLUGIN_OPTIONS, ROUTE_OPTIONS, type CompressOptions,

@@ -1,5 +1,5 @@
 import { BUSY, GONE, OK } from '../../wire/polling.ts'
-import { isRecord } from '../options/check.ts'
+import { isRecord } from '../../wire/objects.ts'
 import type { PollingCounters } from '../telemetry/telemetry.ts'
 import type { ThrottledLogger } from '../throttled-logger.ts'
 import {

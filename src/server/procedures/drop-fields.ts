@@ -1,4 +1,5 @@
 import { isDate, isSet } from 'node:util/types'
+import { isObject } from '../../wire/objects.ts'
 import { isPlainObject } from '../foreign-value.ts'
 
 type Fields = Readonly<Record<string, unknown>>
@@ -76,8 +77,4 @@ function hasSameShape (left: unknown, right: unknown): boolean {
 
 function isData (value: unknown): value is Fields {
   return isPlainObject(value) || Array.isArray(value)
-}
-
-function isObject (value: unknown): value is Fields {
-  return typeof value === 'object' && value !== null
 }

@@ -1,3 +1,4 @@
+import { isObject } from '../../wire/objects.ts'
 import type { InputFrame } from './compiled.ts'
 
 type Fields = Record<string, unknown>
@@ -48,8 +49,4 @@ export function findMarks (frame: InputFrame, tree: unknown): Mark[] {
     }
   }
   return marks
-}
-
-function isObject (value: unknown): value is Fields {
-  return typeof value === 'object' && value !== null
 }

@@ -1,3 +1,4 @@
+import { isObject } from '../../wire/objects.ts'
 import { FST_WEBSOCK_ASYNC } from '../errors.ts'
 import { isPlainObject, toJson } from '../foreign-value.ts'
 import { isAsyncValibot } from '../messages/async-check.ts'
@@ -79,15 +80,14 @@ function buildStrippingCheck (
     // A validator that is async for the sake of inputs need not keep a schema from being sent.
     if (verdict instanceof Promise && parse !== undefined) return parse(value)
     rejectPromise(verdict, 'the validator of the schema')
-    const isObject = typeof value === 'object' && value !== null
-    if (verdict !== ACCEPTED && (verdict !== value || !isObject || mayBeSame)) return verdict
+    if (verdict !== ACCEPTED && (verdict !== value || !isObject(value) || mayBeSame)) return verdict
 
     let parsed = parseIfPossible(parse, value)
     const shown = isJson ? applyToJson(value, parsed?.value) : value
     const hasToJson = !Object.is(shown, value)
     if (hasToJson) parsed = parseIfPossible(parse, shown)
     if (parsed === undefined) {
-      if (hasToJson || (isObject && verdict === ACCEPTED)) warn('unstripped', '')
+      if (hasToJson || (isObject(value) && verdict === ACCEPTED)) warn('unstripped', '')
       return value
     }
     const reduced = dropFields(shown, parsed.value, (rest) => parseIfPossible(parse, rest))

@@ -1,7 +1,8 @@
+import { isRecord } from '../../wire/objects.ts'
 import { isPlainObject, toJson } from '../foreign-value.ts'
 import { getOrAdd } from '../maps.ts'
 import type { MessageCompilers } from '../messages/compilers.ts'
-import { isObject, toObject } from '../messages/subschemas.ts'
+import { toObject } from '../messages/subschemas.ts'
 import { outlineOf, type Outline } from './declared-fields.ts'
 
 /** Returns the path of an undeclared field in a parsed value, such as `/user/passwordHash`. */
@@ -39,7 +40,7 @@ export function buildFindUndeclared (
   const exported = exportJsonSchema(schema)
   if (exported === undefined) {
     // All that is known is that a schema which strips an object returns a copy.
-    return (parsed, given) => parsed === given && isObject(parsed) ? '' : undefined
+    return (parsed, given) => parsed === given && isRecord(parsed) ? '' : undefined
   }
   const root = outlineOf(exported, compilers)
   const cache = new Map<unknown, Children>()
