@@ -2,7 +2,6 @@
 
 // `npm run size` prints the size of what browsers load: the client, minified and gzipped, and the
 // AsyncAPI page, each file gzipped separately. Tests check that both stay below their limits.
-const { readdirSync, readFileSync } = require('node:fs')
 const { join } = require('node:path')
 const { gzipSync } = require('node:zlib')
 const { buildSync } = require('esbuild')
@@ -33,7 +32,7 @@ if (require.main === module) {
   for (const [name, contents] of Object.entries(BUNDLES)) {
     console.log(`${name}: ${measure(contents)} bytes gzipped`)
   }
-  const page = join(root, 'src/asyncapi/page')
-  const sizes = readdirSync(page).map((name) => gzipSync(readFileSync(join(page, name))).length)
+  const { readPageFiles } = require('../dist/asyncapi/page-files.js')
+  const sizes = [...readPageFiles().values()].map((text) => gzipSync(text).length)
   console.log(`asyncapi page: ${sizes.reduce((sum, size) => sum + size)} bytes gzipped`)
 }
