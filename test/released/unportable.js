@@ -10,6 +10,10 @@ const SLOW_KEPT_TOPICS = { releases: ['0.7.0'], reason: '250 delayed writes race
 const FALLBACK = { releases: ['0.7.0'], reason: 'it races a connect timeout of 500 ms' }
 const UP_TO_1_0_0 = ['0.5.0', '0.6.0', '0.7.0', '1.0.0']
 const REPLACE = { releases: UP_TO_1_0_0, reason: 'its response races a limit of 4 s' }
+const WORKER = {
+  releases: [...UP_TO_1_0_0, '1.0.1'],
+  reason: 'flushing 3,000 publications races a limit of 5 s'
+}
 
 module.exports = {
   'test/asyncapi/page-browser.test.ts': {
@@ -92,6 +96,11 @@ module.exports = {
       releases: ['0.5.0'],
       reason: 'its way of counting made the count depend on the speed of the machine'
     }
+  },
+  'test/pubsub/kept-worker.test.ts': {
+    "redis: a worker's messages arrive": WORKER,
+    "local: a worker's messages arrive": WORKER,
+    "a log without appendOnce: a worker's messages arrive": WORKER
   },
   'test/telemetry/stats.test.ts': {
     'counts timeouts by kind, and dropped infos': {
