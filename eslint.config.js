@@ -3,6 +3,11 @@
 const neostandard = require('neostandard')
 const { plugins } = neostandard
 
+/** tap's assertions that ignore whatever their pattern, the second argument, leaves out. */
+const PARTIAL_MATCH = /^((match|has|notMatch|notHas)(Strict)?|resolveMatch|throws|rejects)$/
+const PATTERN = `CallExpression[callee.property.name=${PARTIAL_MATCH}] > :nth-child(2)`
+const EMPTY = ':matches(ArrayExpression[elements.length=0], ObjectExpression[properties.length=0])'
+
 module.exports = [
   ...neostandard({
     ts: true,
@@ -42,6 +47,15 @@ module.exports = [
       '@typescript-eslint/await-thenable': 'error',
       '@typescript-eslint/switch-exhaustiveness-check': 'error',
       '@typescript-eslint/consistent-type-imports': ['error', { fixStyle: 'inline-type-imports' }]
+    }
+  },
+  {
+    files: ['test/**/*.{ts,tsx,js}', 'example/**/*.test.ts'],
+    rules: {
+      'no-restricted-syntax': ['error', {
+        selector: `${PATTERN}${EMPTY}, ${PATTERN} ${EMPTY}:not(.arguments)`,
+        message: 'As a pattern, [] or {} matches any contents. Compare it with t.strictSame.'
+      }]
     }
   },
   {

@@ -191,7 +191,7 @@ void t.test('the first kept message logs Redis settings that lose history', { sk
     const closed = app.close()
     if (app.websock.stats().kept.held > 0) await clock.advance(5_100)
     await closed
-    t.match(reports(), wanted === undefined ? [] : [{ err: wanted }])
+    if (wanted !== undefined) t.match(reports(), [{ err: wanted }])
     t.equal(reports().length, wanted === undefined ? 0 : 1)
   }
 })

@@ -27,6 +27,6 @@ void t.test('the component test of the guide passes, and fails without a broadca
   const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: ROOT, env })
     .catch((error: any) => error)
   const [{ assertionResults: [passed, failed], message }] = JSON.parse(stdout).testResults
-  t.has(passed, { status: 'passed', failureMessages: [] }, message)
+  t.strictSame([passed.status, passed.failureMessages], ['passed', []], message)
   t.match(failed.failureMessages[0], 'Unable to find an element with the text: It works')
 })
