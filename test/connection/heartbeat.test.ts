@@ -91,8 +91,11 @@ void t.test('an open connection has no timer', async (t) => {
   const endings = await startEndings(t, {
     init: (ws) => { ws.postAfter('never', 60_000).cancel() }
   }, { idleTimeoutMs: 60_000 })
-  const clients = await Promise.all(Array.from({ length: 200 }, () => openRaw(t, endings.port)))
-  for (const client of clients) client.write(text('x'))
+  // One at a time, because macOS limits a server's backlog to 128 connections.
+  for (let count = 0; count < 200; count++) {
+    const client = await openRaw(t, endings.port)
+    client.write(text('x'))
+  }
   await endings.until('calls', 400)
   // The hook reports the end of a timer a little later.
   await turns()

@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import t from 'tap'
 import { binary, text } from '../helpers/frames.ts'
 import { KIB, MIB } from '../helpers/memory.ts'
@@ -48,9 +49,12 @@ void t.test('rejects a body that takes 20 s, and its connection continues', asyn
 void t.test('stalled uploads above 16 MiB are dropped, and block no other request', async (t) => {
   const { app, http, port } = await startPolling(t)
   const connection = await RawConnection.open(http('/'))
-  const stalled = Array.from({ length: 266 }, () => openSocket(t, port).socket)
   // Each counts as 64 KiB, so 256 fit.
-  for (const socket of stalled) socket.write(headOf(64 * KIB) + 'x'.repeat(60 * KIB))
+  for (let count = 0; count < 266; count++) {
+    openSocket(t, port).socket.write(headOf(64 * KIB) + 'x'.repeat(60 * KIB))
+    // macOS limits a server's backlog to 128 connections.
+    await once(app.server, 'connection')
+  }
   await until(() => (app.websock.stats().polling?.responses[429] ?? 0) >= 10)
   t.equal((await connection.send(0, text('one'))).status, 200)
   t.strictSame(textsOf(await connection.poll(0)), ['one'])
