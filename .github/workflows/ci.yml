@@ -21,3 +21,24 @@ jobs:
     uses: ./.github/workflows/suite.yml
     with:
       suite: ${{ matrix.suite }}
+
+  portability:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-latest, windows-latest]
+    runs-on: ${{ matrix.os }}
+    # Remove this once the tests are known to pass on both systems.
+    continue-on-error: true
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+          cache: npm
+      - run: npm ci
+      - run: npm test
+        env:
+          # Skips the tests whose broker or browser is not installed, instead of failing them.
+          CI: 'false'

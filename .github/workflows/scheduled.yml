@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [campaigns, released-all]
+        suite: [campaigns, released-all, newest]
     uses: ./.github/workflows/suite.yml
     with:
       suite: ${{ matrix.suite }}
