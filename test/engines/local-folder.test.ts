@@ -34,6 +34,15 @@ void t.test('localEngine throws for an invalid name or path', {
   }
 })
 
+void t.test('on Windows, localEngine throws and names the other engines', async (t) => {
+  const { getuid } = process
+  Object.assign(process, { getuid: undefined })
+  t.throws(() => localEngine('chat'), {
+    code: 'FST_WEBSOCK_INVALID_OPTION', message: /Redis, PostgreSQL or NATS/
+  })
+  Object.assign(process, { getuid })
+})
+
 void t.test('a private folder is used directly', { skip }, async (t) => {
   const folder = createFolder(t)
   await (await startNode(t, folder)).emit('a', 1)

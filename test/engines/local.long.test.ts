@@ -1,7 +1,9 @@
+import { execFile } from 'node:child_process'
 import { once } from 'node:events'
 import { readdirSync, rmSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join as pathOf } from 'node:path'
+import { promisify } from 'node:util'
 import t from 'tap'
 import { localEngine } from '../../src/engines/local-engine.ts'
 import { createFolder } from '../helpers/brokers.ts'
@@ -56,4 +58,12 @@ void t.test('a socket of another protocol does not stop the engine', { skip }, a
   const node = await startEngine(t, localEngine(folder))
   await node.publish('topic', 1)
   t.strictSame(node.turns, ['up'])
+})
+
+void t.test('the engine is down while no file descriptor is free', { skip }, async (t) => {
+  const node = [process.execPath, pathOf(__dirname, '../fixtures/no-descriptors.js')]
+  const args = ['-c', 'ulimit -n 200 && exec "$@"', 'sh', ...node, createFolder(t)]
+  const env = { ...process.env, FORCE_COLOR: '0' }
+  const { stdout } = await promisify(execFile)('sh', args, { env, timeout: 30_000 })
+  t.equal(stdout, 'ready true\ndown EMFILE\nready true\n')
 })
