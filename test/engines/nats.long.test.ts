@@ -3,7 +3,7 @@ import { setTimeout as later } from 'node:timers/promises'
 import t from 'tap'
 import { natsEngine, type NatsEngineOptions } from '../../src/engines/nats-engine.ts'
 import { EngineNode } from '../../src/testing/engines/node.ts'
-import { findFreePort, startNats, type Broker } from '../helpers/brokers.ts'
+import { findFreePort, startNats } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { ready, startNode } from '../helpers/cluster.ts'
 import {
@@ -14,6 +14,7 @@ import { startProxy } from '../helpers/proxy.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 import { UNTIMED_CASES } from './frozen-broker.ts'
+import { startConfigured } from './nats-server.ts'
 
 const skip = skipWithout('nats-server')
 // Each test has its own broker, and mostly waits.
@@ -246,11 +247,6 @@ async function publishUntilReceived (from: EngineNode, to: EngineNode, n: number
   } finally {
     clearInterval(timer)
   }
-}
-
-async function startConfigured (t: Teardown, configuration: string): Promise<Broker> {
-  return startNats(t, ['--config', 'server.conf'], (folder) =>
-    writeFile(`${folder}/server.conf`, configuration))
 }
 
 /** Starts an engine on each of two servers of a cluster, with a slow path between them. */
