@@ -20,11 +20,16 @@ export interface Series {
   readonly value: number
 }
 
-/** Starts Prometheus to scrape a server. Returns a function that polls a query until `isWanted`. */
-export async function startPrometheus (t: Teardown, targetPort: number) {
+/**
+ * Starts Prometheus to scrape a server, with `rules` as the content of its rules file. Returns a
+ * function that polls a query until `isWanted`.
+ */
+export async function startPrometheus (t: Teardown, targetPort: number, rules = 'groups: []') {
   const { port } = await startBroker(t, PROMETHEUS, async (folder) => {
+    await writeFile(join(folder, 'rules.yml'), rules)
     await writeFile(join(folder, 'prometheus.yml'), [
-      'global: { scrape_interval: 1s, scrape_timeout: 1s }',
+      'global: { scrape_interval: 1s, scrape_timeout: 1s, evaluation_interval: 250ms }',
+      'rule_files: [rules.yml]',
       'scrape_configs:',
       `  - { job_name: example, static_configs: [{ targets: ['127.0.0.1:${targetPort}'] }] }`,
       ''

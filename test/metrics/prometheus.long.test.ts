@@ -9,7 +9,7 @@ import { startPrometheus } from '../helpers/prometheus.ts'
 
 const skip = skipWithout('prometheus') || skipWithout('redis-server')
 
-void t.test('the queries of the manual answer the six questions', { skip }, async (t) => {
+void t.test('Prometheus evaluates the queries of the manual', { skip }, async (t) => {
   const redis = await startRedis(t)
   const server = await startExample(t, 0, { REDIS_URL: `redis://127.0.0.1:${redis.port}` })
   const untilAnswered = await startPrometheus(t, server.port)
@@ -51,7 +51,7 @@ void t.test('the queries of the manual answer the six questions', { skip }, asyn
     .flatMap(([, block = '']) => block.split('\n\n'))
     // percentiles.long.test.ts evaluates this one.
     .filter((query) => !query.includes('histogram_quantile'))
-  t.equal(queries.length, 9)
+  t.equal(queries.length, 7)
   for (const query of queries) {
     const [, wanted = /./] = Object.entries(answers).find(([part]) => query.includes(part)) ?? []
     const isWanted = (series: unknown): boolean => wanted.test(JSON.stringify(series).slice(1, -1))

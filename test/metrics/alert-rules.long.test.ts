@@ -1,0 +1,97 @@
+// Evaluates the unchanged rules in simulated time. alerts.campaign.test.ts uses a real node.
+import { spawnSync } from 'node:child_process'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { readPage } from '../docs/pages.ts'
+import { createFolder } from '../helpers/brokers.ts'
+import { skipWithout } from '../helpers/browser.ts'
+
+const RULES = join(__dirname, '../../example/recipes/alerts.yml')
+const skip = skipWithout('promtool')
+
+interface Scenario {
+  readonly title: string
+  /** A sample each minute, in promtool's notation: `0+2x3` is `0 2 4 6`, and `_` is no sample. */
+  readonly series: Readonly<Record<string, string>>
+  /** The only alert that fires, and for how many minutes. Default: none fires. */
+  readonly fires?: readonly [alert: string, minutes: number]
+}
+
+const calls = (status: number): string => `websocket_requests_total{kind="a",status="${status}"}`
+const STREAM = { 'websocket_procedure_calls_total{procedure="a",procedure_kind="stream"}': '1x20' }
+const COUNTERS = {
+  WebsocketPublicationsLost: 'websocket_engine_publications_lost_total',
+  WebsocketHistoryUnconfirmed: 'websocket_kept_unconfirmed_total',
+  WebsocketHistoryLost: 'websocket_kept_lost_total'
+}
+
+const SCENARIOS: readonly Scenario[] = [
+  { title: 'a short reconnect fires nothing', series: { websocket_engine_connected: '1 0 1x18' } },
+  {
+    title: 'an outage fires from its second minute until it ends',
+    series: { websocket_engine_connected: '1 0 0 0 1x16' },
+    fires: ['WebsocketBrokerDisconnected', 2]
+  },
+  ...Object.entries(COUNTERS).flatMap(([alert, counter]): Scenario[] => [
+    {
+      title: `${alert} fires for an increment on a node that has run for a while`,
+      series: { [counter]: '0x17 1x2' },
+      fires: [alert, 3]
+    },
+    {
+      title: `${alert} fires for a count in the first scrape, and not after failed scrapes`,
+      series: { [counter]: '_ 1x7 stale _ 1x9' },
+      fires: [alert, 5]
+    }
+  ]),
+  {
+    title: 'errors that are all in the first sample of their series fire',
+    series: { [calls(200)]: '0+10x20', [calls(500)]: '_x10 20x10' },
+    fires: ['WebsocketCallsFailing', 3]
+  },
+  {
+    title: 'timeouts keep firing on a route where no call has succeeded',
+    series: { [calls(499)]: '10+10x20' },
+    fires: ['WebsocketCallsFailing', 19]
+  },
+  {
+    title: 'failing streams fire',
+    series: { ...STREAM, [calls(503)]: '10+10x20' },
+    fires: ['WebsocketCallsFailing', 19]
+  },
+  { title: 'cancelled streams fire nothing', series: { ...STREAM, [calls(499)]: '10+10x20' } },
+  { title: 'client errors fire nothing', series: { [calls(403)]: '10+10x20' } },
+  { title: 'a few errors on a quiet route fire nothing', series: { [calls(500)]: '_x10 4x10' } },
+  {
+    title: 'a small share of errors fires nothing',
+    series: { [calls(200)]: '0+91x20', [calls(500)]: '0+9x20' }
+  }
+]
+
+for (const { title, series, fires } of SCENARIOS) {
+  void t.test(title, { skip }, async (t) => {
+    const expected = fires && [{ labels: `{alertname="${fires[0]}"}`, value: fires[1] }]
+    const path = join(createFolder(t), 'test.yml')
+    writeFileSync(path, JSON.stringify({
+      rule_files: [RULES],
+      tests: [{
+        interval: '1m',
+        input_series: Object.entries(series).map(([series, values]) => ({ series, values })),
+        promql_expr_test: [{
+          expr: 'sum by (alertname) (count_over_time(ALERTS{alertstate="firing"}[1h]))',
+          eval_time: '20m',
+          exp_samples: expected ?? []
+        }]
+      }]
+    }))
+    const { status, stderr } = spawnSync('promtool', ['test', 'rules', path], { encoding: 'utf8' })
+    t.equal(status, 0, 'promtool passes', { stderr })
+  })
+}
+
+void t.test('the manual lists every alert', async (t) => {
+  const listed = readPage('docs/deployment/observability.md').match(/(?<=^\| `)Websocket\w+/gm)
+  t.equal(listed?.length, 5)
+  t.strictSame(listed, readFileSync(RULES, 'utf8').match(/(?<=alert: )\w+/g))
+})

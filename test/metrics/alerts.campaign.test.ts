@@ -1,0 +1,111 @@
+import { Registry } from 'prom-client'
+import t from 'tap'
+import { websockMetrics } from '../../src/metrics/index.ts'
+import { readPage } from '../docs/pages.ts'
+import { startRedis } from '../helpers/brokers.ts'
+import { skipWithout } from '../helpers/browser.ts'
+import { startBusyNode } from '../helpers/busy-node.ts'
+import { connect } from '../helpers/client.ts'
+import { room } from '../helpers/kept-rooms.ts'
+import { startPrometheus } from '../helpers/prometheus.ts'
+import { connectAdmin } from '../helpers/redis-clients.ts'
+import type { App } from '../helpers/server.ts'
+import { aborted, Peer, procedure } from '../procedures/server.ts'
+
+const skip = skipWithout('prometheus') || skipWithout('redis-server')
+const RULES = readPage('example/recipes/alerts.yml')
+const FIRED = 'last_over_time(ALERTS{alertstate="firing"}[1h])'
+const MESSAGE = { event: 'said', n: 1 } as const
+
+void t.test('no alert fires on a busy node, and each fires for its own failure', {
+  skip
+}, async (t) => {
+  const redis = await startRedis(t)
+  const admin = await connectAdmin(t, redis.port)
+  const node = await startBusyNode(t, redis.port, addRoutes, {
+    fastify: { forceCloseConnections: true }
+  })
+  const { websock } = node.app
+  const open = async (path: string): Promise<Peer> => new Peer(await connect(t, node.url(path)))
+  // Without `for`, one bad sample fires an alert. alert-rules.long.test.ts tests the delays.
+  const untilAnswered = await startPrometheus(t, node.port, RULES.replace(/^ +for: .*\n/gm, ''))
+  const expected: string[] = []
+  const assertAlsoFires = async (...alerts: string[]): Promise<void> => {
+    expected.push(...alerts)
+    const series = await untilAnswered(FIRED, ({ length }) => length >= expected.length)
+    const fired = series.map(({ metric: { alertname, route = '' } }) => `${alertname}${route}`)
+    t.strictSame(fired.sort(), expected.sort(), `fires ${alerts.join(' and ') || 'nothing'}`)
+  }
+
+  const healthy = await open('/healthy')
+  const over = new AbortController()
+  await Promise.all([
+    sendTraffic(healthy, over.signal),
+    // Three scrapes have seen a subscription and a message in flight.
+    untilAnswered(
+      'count_over_time((websocket_kept_held > 0 and on () websocket_engine_ready == 0)[1m:1s])',
+      ([samples]) => samples !== undefined && samples.value >= 3
+    ).finally(() => over.abort())
+  ])
+  await assertAlsoFires()
+
+  const [throwing, hanging] = [await open('/throwing'), await open('/hanging')]
+  for (let ref = 1; ref <= 5; ref++) {
+    await throwing.ask('throw')
+    hanging.call('hang', ref)
+    // This is what the client sends at its timeout.
+    hanging.leave(ref)
+  }
+  await assertAlsoFires('WebsocketCallsFailing/throwing', 'WebsocketCallsFailing/hanging')
+
+  await admin.ask('ACL', 'SETUSER', 'default', '-publish')
+  websock.publish('news', 'rejected')
+  await assertAlsoFires('WebsocketPublicationsLost')
+
+  node.link.disconnect()
+  await assertAlsoFires('WebsocketBrokerDisconnected')
+
+  await websock.broadcast(room('a'), MESSAGE)
+  await assertAlsoFires('WebsocketHistoryUnconfirmed')
+
+  // More than the 16 MiB that are buffered during an outage.
+  const large = { ...MESSAGE, text: 'x'.repeat(500_000) }
+  for (let n = 0; n < 40; n++) void websock.broadcast(room('a'), { ...large, n })
+  await assertAlsoFires('WebsocketHistoryLost')
+})
+
+async function addRoutes (app: App): Promise<void> {
+  const registry = new Registry()
+  await app.register(websockMetrics, { registry })
+  app.get('/metrics', () => registry.metrics())
+  const procedures = {
+    post: procedure.mutation({
+      handler: () => {
+        app.websock.publish('news', 'posted')
+        return app.websock.broadcast(room('a'), MESSAGE)
+      }
+    }),
+    watch: procedure.stream({
+      async * handler (_input, call) {
+        yield 'first'
+        await aborted(call.signal)
+      }
+    }),
+    throw: procedure.query({ handler: () => { throw new Error('the database is down') } }),
+    hang: procedure.query({ handler: (_input, call) => aborted(call.signal) })
+  }
+  for (const path of ['/healthy', '/throwing', '/hanging']) {
+    app.get(path, { websocketHandler: { procedures } } as never)
+  }
+}
+
+/** Posts messages, and starts and cancels streams, until the signal is aborted. */
+async function sendTraffic (peer: Peer, signal: AbortSignal): Promise<void> {
+  for (let ref = 1; !signal.aborted; ref++) {
+    await peer.ask('post')
+    peer.stream('watch', ref)
+    await peer.next()
+    peer.leave(ref)
+    await peer.next()
+  }
+}
