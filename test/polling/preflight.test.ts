@@ -29,10 +29,18 @@ void t.test('rejects a preflight that asks for a header of a proxy', async (t) =
   const { http } = await startWithCors(t)
   for (const names of [
     'x-forwarded-host', 'traceparent, X-Forwarded-For', 'x-forwarded-proto', 'x_forwarded_host',
-    'forwarded', 'x-real-ip', 'true-client-ip', 'cf-connecting-ip', 'x-original-url', 'x-host'
+    'forwarded', 'x-real-ip', 'true-client-ip', 'cf-connecting-ip', 'x-original-url', 'x-host',
+    'x-forwarded', 'x-forwarded-port', 'x-forwarded-prefix', 'x-forwarded-user', 'x-forwarded-ssl',
+    'x-forwarded-client-cert', 'x-forwarded-anything-2', 'forwarded-for', 'x-rewrite-url',
+    'x-original-forwarded-for', 'x-original-host', 'x-original-proto', 'x-original-uri',
+    'x-envoy-original-path', 'x-envoy-external-address', 'x-scheme', 'x-url-scheme',
+    'x-http-host-override', 'client-ip', 'x-azure-clientip', 'cf-connecting-ipv6',
+    'cloudfront-forwarded-proto', 'cloudfront-viewer-address', 'cf-visitor', 'front-end-https',
+    'X_Real_IP', 'x-real-ip , traceparent', '*'
   ]) {
     const { status, headers } = await preflight(http('/'), names)
     t.strictSame([status, headers.get('access-control-allow-origin')], [403, null], names)
+    t.equal(headers.get('cache-control'), 'no-store')
   }
   t.equal((await preflight(http('/'), 'x-forwarded-host', 'GET')).status, 403, 'any method')
   const versioned = await preflight(http('/versioned'), 'accept-version,x-forwarded-host')

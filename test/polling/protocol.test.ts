@@ -85,6 +85,15 @@ void t.test('a response has at most 128 KiB', async (t) => {
   t.equal((await connection.poll(128 * KIB)).body.length, 72 * KIB + 10)
 })
 
+void t.test('a response ends at 128 KiB in the middle of a smaller message', async (t) => {
+  const { http } = await startPolling(t)
+  const connection = await RawConnection.open(http('/'))
+  const message = text('x'.repeat(50 * KIB))
+  for (let index = 0; index < 3; index++) await connection.send(index * message.length, message)
+  t.equal((await connection.poll(0)).body.length, 128 * KIB)
+  t.equal((await connection.poll(128 * KIB)).body.length, 22 * KIB + 3 * 4)
+})
+
 void t.test('holds a poll for 20 s, and ends a connection after 40 s without one', async (t) => {
   const { app, http } = await startPolling(t)
   const clock = new TestClock(app)
@@ -112,13 +121,18 @@ void t.test('a connection outlasts the 30 s that a client waits for a lost respo
   t.strictSame(textsOf(await connection.poll(0)), ['one'])
 })
 
-void t.test('a stall of the server does not end a connection', async (t) => {
+void t.test('a stall of the server gives a connection another 40 s', async (t) => {
   const { app, http } = await startPolling(t)
   const clock = new TestClock(app)
   const connection = await RawConnection.open(http('/'))
-  findInternals(app)!.loop.recentStallMs = () => 25_000
+  const { loop } = findInternals(app)!
+  loop.recentStallMs = () => 25_000
   await clock.pass(40_000)
+  loop.recentStallMs = () => 0
+  await clock.pass(39_999)
   t.equal((await connection.send(0, text('one'))).status, 200)
+  await clock.pass(1)
+  t.equal((await connection.poll(0)).status, 410)
 })
 
 void t.test('closes after a protocol error when the close frame is acknowledged', async (t) => {

@@ -1,3 +1,4 @@
+import crypto from 'node:crypto'
 import { Registry } from 'prom-client'
 import t from 'tap'
 import { websockMetrics } from '../../src/metrics/index.ts'
@@ -26,6 +27,37 @@ void t.test('hooks run once, and see an upgrade with the real headers', async (t
   t.strictSame(seen, [['GET', '/?ticket=1', '127.0.0.1', 'user=ann', 'websocket', undefined]])
 })
 
+void t.test('hooks see the raw headers of open, without its framing and handshake', async (t) => {
+  const seen: unknown[] = []
+  const dropped = {
+    'transfer-encoding': 'chunked',
+    expect: '100-continue',
+    'sec-websocket-extensions': 'permessage-deflate',
+    'sec-websocket-protocol': 'chat'
+  }
+  const { http } = await startServer(t, (app) => {
+    app.addHook('onRequest', async ({ headers, raw }) => {
+      seen.push(Object.keys(dropped).filter((name) => name in headers))
+      seen.push(raw.rawHeaders.includes('X-User'))
+    })
+    app.get('/', polling)
+  }, { websock })
+  t.equal((await post(http('/'), 'open ', { ...dropped, 'X-User': 'ann' })).status, 200)
+  t.strictSame(seen, [[], true])
+})
+
+void t.test('a hook that rejects an open can clear cookies', async (t) => {
+  const cookie = 'session=; Max-Age=0'
+  const { http } = await startServer(t, (app) => {
+    app.addHook('onRequest', async (_, reply) => {
+      return reply.code(401).header('set-cookie', cookie).send()
+    })
+    app.get('/', polling)
+  })
+  const { status, headers } = await post(http('/'), 'open ')
+  t.strictSame([status, headers['set-cookie']], [401, [cookie]])
+})
+
 void t.test('a rejected open has only a status, which another origin cannot read', async (t) => {
   const { http } = await startServer(t, (app) => {
     app.get('/', polling)
@@ -51,6 +83,7 @@ void t.test('an allowed origin can read the responses, and no cache stores them'
     t.has((await post(http('/'), command, { origin })).headers, {
       'access-control-allow-origin': origin,
       'access-control-allow-credentials': 'true',
+      'x-content-type-options': 'nosniff',
       'cache-control': 'no-store, no-transform'
     }, command)
   }
@@ -146,4 +179,31 @@ void t.test('the token appears in no log entry, stats or metric', async (t) => {
   const everything = JSON.stringify([logs, app.websock.stats(), await registry.metrics()])
   t.notOk(everything.includes(connection.token.slice(13)))
   t.notOk(everything.includes('another-node'))
+})
+
+// No sample of tokens can show that they are unpredictable, so this checks their source.
+void t.test('each token has 128 new bits from the secure random generator', async (t) => {
+  const { http } = await startPolling(t)
+  const takeCalls = t.capture(crypto, 'randomBytes', crypto.randomBytes)
+  for (let count = 0; count < 3; count++) {
+    const { token } = await RawConnection.open(http('/'))
+    const secret = Buffer.from(token.slice(token.indexOf('.') + 1), 'base64url')
+    const generated = takeCalls().map((call): unknown => 'returned' in call && call.returned)
+    t.equal(secret.length, 16)
+    t.ok(generated.some((bytes) => Buffer.isBuffer(bytes) && bytes.equals(secret)))
+  }
+})
+
+void t.test('a token with one wrong character can neither read nor send', async (t) => {
+  const { http } = await startPolling(t)
+  const connection = await RawConnection.open(http('/'))
+  await connection.send(0, text('one'))
+  const { token } = connection
+  for (const [at, character] of [...token].entries()) {
+    if (character === '.') continue
+    const wrongToken = token.slice(0, at) + (character === 'A' ? 'Q' : 'A') + token.slice(at + 1)
+    const wrong = new RawConnection(http('/'), wrongToken)
+    const answers = [await wrong.poll(0), await wrong.send(9, text('two'))]
+    t.strictSame(answers.map(({ status }) => status), [410, 410], `character ${at}`)
+  }
 })
