@@ -54,6 +54,14 @@ export class FrozenClock {
     this.#now = end
   }
 
+  /** Jumps forward like a blocked process, after which each overdue timer fires once. */
+  async stall (ms: number): Promise<void> {
+    await turns()
+    this.#now += ms
+    for (const timer of this.#timers) timer.dueAt = Math.max(timer.dueAt, this.#now)
+    await this.advance(0)
+  }
+
   /**
    * Fires timers until the condition is true, and returns how many milliseconds have passed. For a
    * condition that depends on a socket, use `until`, during which no time passes.
