@@ -51,6 +51,15 @@ void t.test('hooks run before maxConnections is checked', async (t) => {
   t.equal((await refused(server.url('/forbidden'))).status, 403)
 })
 
+void t.test('maxConnections is checked before a subprotocol is negotiated', async (t) => {
+  const { url } = await start(t, {
+    maxConnections: 1, subprotocols: ['v1'], requireSubprotocol: true
+  })
+  t.equal((await refused(url('/a'))).status, 400)
+  await connect(t, url('/a'), { protocols: ['v1'] })
+  t.equal((await refused(url('/a'))).status, 503)
+})
+
 void t.test('a closed or lost connection frees exactly one slot', async (t) => {
   for (const how of ['close', 'terminate'] as const) {
     const server = await start(t, { maxConnections: 1 })

@@ -206,7 +206,9 @@ void t.test('the 101 carries the headers and cookies that hooks have set', async
     })
     for (const name of [
       'connection', 'upgrade', 'keep-alive', 'transfer-encoding', 'te', 'trailer', 'content-length',
-      'content-type', 'sec-websocket-accept', 'sec-websocket-protocol', 'sec-websocket-extensions'
+      'content-type', 'sec-websocket-accept', 'sec-websocket-protocol', 'sec-websocket-extensions',
+      'proxy-connection', 'content-encoding', 'content-language', 'content-location',
+      'content-range', 'sec-websocket-version', 'sec-websocket-key'
     ]) reply.header(name, 'no')
     reply.header('set-cookie', ['a=1', 'b=2'])
     reply.raw.setHeader('x-raw', 'yes')

@@ -49,6 +49,7 @@ void t.test('by default allows origins on the same host, with any scheme and por
       https://Example.com:443 wss://example.com capacitor://example.com`),
     ...fail(`https://evil.example https://evil-example.com https://example.com.evil.com
       https://sub.example.com https://com https://example.co https://example.com.`),
+    ...fail('https://:password@example.com https://example.com?query https://example.com#hash'),
     ...fail(`null example.com //example.com https:// https: file:// https://example.com:99999
       about:blank data:,example.com`),
     ...fail(`https://example.com@evil.com https://user:password@example.com https://me@example.com
@@ -86,6 +87,8 @@ const LISTS: ReadonlyArray<readonly [list: string, passes: string, fails: string
     'https://example.com wss://example.com http://example.com:443',
     'http://example.com https://example.com:80'
   ],
+  ['ws://example.com', 'ws://example.com', 'ws://example.com:81'],
+  ['http://example.com', 'http://example.com', 'http://example.com:81 https://example.com'],
   ['//example.com:80', 'http://example.com', 'https://example.com'],
   ['https://example.com:443', 'https://example.com', 'http://example.com:443'],
   ['HTTPS://Example.COM:8443', 'https://example.com:8443', 'https://example.com'],

@@ -7,7 +7,7 @@ import type { WebsocketOptions } from '../../src/index.ts'
 import { connect, refused } from '../helpers/client.ts'
 import { connectRaw, handshake, parseAnswers, text } from '../helpers/raw.ts'
 import { startServer, type Teardown } from '../helpers/server.ts'
-import { until } from '../helpers/until.ts'
+import { turns, until } from '../helpers/until.ts'
 
 const HOUR = 3_600_000
 const PHASES = ['onRequest', 'preParsing', 'preValidation', 'preHandler', 'onSend'] as const
@@ -161,4 +161,20 @@ void t.test("the route's upgradeTimeoutMs also applies to root-level hooks", asy
   }, { websock: { upgradeTimeoutMs: HOUR } })
   const { message } = (await refused(server.url('/short'))).json()
   t.equal(message, 'The upgrade was not answered within 30 ms')
+})
+
+void t.test('a client that disconnects during a hook does not cancel the hook', async (t) => {
+  const signals: AbortSignal[] = []
+  const aborted: string[] = []
+  const { app, port } = await startServer(t, (app) => {
+    app.addHook('onRequestAbort', async ({ url }) => { aborted.push(url) })
+    app.addHook('preHandler', ({ signal }, _reply, _done) => { signals.push(signal) })
+    app.get('/', { websocketHandler: {} })
+  })
+  const client = (await connectRaw(t, port)).write(handshake('/'))
+  await until(() => signals.length > 0)
+  client.socket.resetAndDestroy()
+  await until(() => app.websock.stats().upgradesPending === 0)
+  await turns()
+  t.strictSame([signals[0]?.aborted, aborted], [false, []])
 })
