@@ -1,0 +1,96 @@
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t, { type Test } from 'tap'
+import { createFolder } from '../helpers/brokers.ts'
+import { turns } from '../helpers/until.ts'
+import {
+  Database, readDatabaseFiles, skipWithoutLocalLog as skip, startLog
+} from './local-nodes.ts'
+import { KEEP, markedMessages } from './logs.ts'
+
+const MINUTE = 60_000
+const DAY = 24 * 60 * MINUTE
+
+/** Starts an engine on a fake date, and stores the id 0. `database` is its own connection. */
+async function start (t: Test, keep = KEEP, folder = createFolder(t)) {
+  let now = Date.now()
+  t.intercept(Date, 'now', { value: () => now })
+  const opened: Array<InstanceType<typeof Database>> = []
+  const { log, node } = await startLog(t, folder, class extends Database {
+    constructor (path: string) {
+      super(path)
+      opened.push(this)
+    }
+  })
+  let senders = 0
+  /** Appends messages with consecutive ids, and returns whether the first one was new. */
+  const append = async (id: number, count = 1): Promise<boolean | undefined> => {
+    const [added] = await log.appendOnce('k:a', `${++senders}`, markedMessages(id, count), keep)
+    return added?.isNew
+  }
+  await append(0)
+  const advance = (ms: number): void => { now += ms }
+  return { log, node, folder, database: opened.at(-1)!, append, advance }
+}
+
+void t.test('the database is limited to 240 MiB, and synced on a path', { skip }, async (t) => {
+  const { database } = await start(t)
+  const read = (name: string): number =>
+    Object.values(database.prepare(`PRAGMA ${name}`).get() as object)[0]
+  t.equal(read('max_page_count') * read('page_size'), 240 * 1024 * 1024)
+  t.equal(read('synchronous'), 1)
+})
+
+for (const [ms, rememberedMs] of [[1_000, 2 * MINUTE], [7 * DAY, 7 * DAY]] as const) {
+  void t.test(`with a keep.ms of ${ms}, an id lasts ${rememberedMs} ms`, { skip }, async (t) => {
+    const { append, advance } = await start(t, { messages: 10, ms })
+    advance(rememberedMs - 1)
+    t.equal(await append(0), false)
+    advance(2)
+    t.equal(await append(0), true)
+  })
+}
+
+void t.test('the newest keep.messages ids outlast two minutes', { skip }, async (t) => {
+  const { append, advance } = await start(t, { messages: 1_100, ms: DAY })
+  await append(1, 1_000)
+  advance(3 * MINUTE)
+  await append(1_001, 100)
+  t.strictSame([await append(1), await append(0)], [false, true])
+})
+
+void t.test('a topic stores at most 1,000,000 ids, even recent ones', { skip }, async (t) => {
+  const { append, database } = await start(t)
+  await append(1)
+  // This stands for the ids in between.
+  database.exec('UPDATE topics SET marks = 999901')
+  await append(2, 100)
+  t.strictSame([await append(1), await append(0)], [false, true])
+})
+
+void t.test('cleared text is removed once another program stops reading', { skip }, async (t) => {
+  const intervals = t.capture(globalThis, 'setInterval')
+  const { log, folder } = await start(t)
+  const onSecond = intervals()[0]?.args[0] as () => void
+  const tick = async (): Promise<void> => {
+    onSecond()
+    await turns()
+  }
+  await log.append('k:a', Buffer.from('secret'), KEEP)
+  const reader = new Database(join(folder, 'log.db'))
+  reader.exec('BEGIN')
+  reader.prepare('SELECT count(*) FROM entries').get()
+  await log.clear('k:a')
+  await tick()
+  reader.close()
+  t.equal(readDatabaseFiles(folder).includes('secret'), true)
+  await tick()
+  t.equal(readDatabaseFiles(folder).includes('secret'), false)
+})
+
+void t.test('a corrupt file is replaced, with a warning', { skip }, async (t) => {
+  const folder = createFolder(t)
+  writeFileSync(join(folder, 'log.db'), 'x'.repeat(50_000))
+  const { node } = await start(t, KEEP, folder)
+  t.match(node.warnings[0], { message: /is corrupt and is replaced/ })
+})
