@@ -5,7 +5,6 @@ import { copyWithCallbacks, mayReturnPromise, type Callback } from './zod-callba
 import { checksOf, contains, isOverwrite, withRun, type ZodPayload, type ZodSchema } from './zod.ts'
 
 type Run = ZodSchema['_zod']['run']
-type Fields = Readonly<Record<string, unknown>>
 
 /**
  * The context of the parts that lead to a callback. The other parts get `sync`, because only then
