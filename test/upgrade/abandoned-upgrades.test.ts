@@ -61,6 +61,18 @@ for (const [wrapper, map] of Object.entries(WRAPPERS)) {
   }
 }
 
+for (const [name, scenario] of Object.entries(SCENARIOS)) {
+  // Until the error handler has responded, Fastify passes another error to the next one.
+  if (scenario.slow === 'errorHandler') continue
+  test(`the error of a wrapper is logged if the upgrade ends during ${name}`, async (t, clock) => {
+    const abandon = await startScenario(t, clock, scenario, () => { throw new Error('no commit') })
+    const logs = ['a route failed after its upgrade had ended: no commit']
+    for (const request of Object.values(REQUESTS)) {
+      t.strictSame(await abandon(request, 'disconnect'), { steps: scenario.steps, inUse: 0, logs })
+    }
+  })
+}
+
 /** Returns a function that starts an upgrade, ends it in the slow step, and reports what ran. */
 async function startScenario (
   t: Test, clock: FrozenClock, scenario: Scenario, map: (result: unknown) => unknown
@@ -121,6 +133,10 @@ async function startScenario (
     await turns()
     await turns()
     client.socket.destroy()
-    return { steps: steps.splice(0), inUse: inUseDuringStep + inUse(), logs: logs.splice(0) }
+    return {
+      steps: steps.splice(0),
+      inUse: inUseDuringStep + inUse(),
+      logs: logs.splice(0).map(({ msg, err }) => `${msg}: ${err?.message}`)
+    }
   }
 }
