@@ -5,9 +5,10 @@ import type { Teardown } from './server.ts'
 export async function until (
   condition: () => boolean | Promise<boolean>, what = String(condition)
 ): Promise<void> {
-  const deadline = performance.now() + 20_000
+  // A fake clock can stop `performance.now()`.
+  const deadline = process.uptime() + 20
   for (let polls = 0; !await condition(); polls++) {
-    if (performance.now() > deadline) throw new Error(`not within 20 s: ${what}`)
+    if (process.uptime() > deadline) throw new Error(`not within 20 s: ${what}`)
     await (polls < 100 ? turn() : later(2))
   }
 }
