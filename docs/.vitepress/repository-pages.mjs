@@ -29,7 +29,9 @@ export function removeRepositoryPages () {
 /** A markdown-it plugin that points the manual's links to the copies. */
 export function linkRepositoryPages (markdown) {
   markdown.core.ruler.before('normalize', 'repository-pages', (state) => {
-    state.src = state.src.replaceAll('](../../', '](/repository/')
+    state.src = state.src
+      .replaceAll('](../../', '](/repository/')
+      .replaceAll(`](../${RECIPES}`, `](/repository/${RECIPES}`)
   })
 }
 

@@ -11,6 +11,6 @@ export function buildSidebar () {
     text: section.slice(0, section.indexOf('\n')),
     collapsed: false,
     items: [...section.matchAll(/^\| \[(.+?)\]\((.+?)\.md\)/gm)]
-      .map(([, text, page]) => ({ text, link: `/${page}` }))
+      .map(([, text, page]) => ({ text, link: `/${page.replace('../', 'repository/')}` }))
   }))
 }

@@ -1,4 +1,4 @@
-// Runs the server and the pages of the React guide and its recipe. The pages run in Chromium.
+// Runs the server and the pages of the React guide and its recipes. The pages run in Chromium.
 import { writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { build, type BuildOptions, type Plugin } from 'esbuild'
@@ -14,7 +14,11 @@ import { aliasOf, VERSIONS } from '../react/helpers.ts'
 import { namedBlocksOf, readPage } from './pages.ts'
 
 const skip = skipWithout('chromium')
-const pages = readPage('docs/guides/react.md') + readPage('example/recipes/react-app.md')
+const pages = [
+  'docs/guides/react.md',
+  'example/recipes/react-app.md',
+  'example/recipes/vue-svelte-angular.md'
+].map(readPage).join('')
 const blocks = new Map(namedBlocksOf(pages).map(({ name, text }) => [name, text]))
 
 // The folder is inside the repository, so its files can import the package and its dependencies.
@@ -126,6 +130,10 @@ async function shows (t: Test, page: Page, selector: string, expected: string[])
   const texts = await untilAnswered(() => page.locator(selector).allTextContents(), isExpected)
   t.strictSame(texts, expected, selector)
 }
+
+void t.test('a file that two pages show is the same on both', async (t) => {
+  t.strictSame(namedBlocksOf(pages).filter(({ name, text }) => text !== blocks.get(name)), [])
+})
 
 for (const version of VERSIONS) {
   void t.test(`the page works with React ${version}`, { skip }, async (t) => {
