@@ -35,6 +35,22 @@ void t.test('postAfter fires once, and postInterval until it is cancelled', asyn
   t.equal(received.length, 5)
 })
 
+void t.test('a cancelled postAfter still delivers an info that is in the mailbox', async (t) => {
+  const server = await startRoute(t, {
+    async init (_args, ws) {
+      const timer = ws.postAfter('queued', 1)
+      // Timers with the same delay fire in the order of their creation.
+      await later(1)
+      timer.cancel()
+      ws.post('end')
+    },
+    handleInfo: (info, _state, ws) => ws.push(String(info))
+  })
+  const client = await connect(t, server.url('/'))
+  t.equal(await client.next(), 'queued')
+  t.equal(await client.next(), 'end')
+})
+
 void t.test('an interval queues at most one tick behind a slow handler', async (t) => {
   const [started, released] = [gate(), gate()]
   const handled: unknown[] = []

@@ -96,6 +96,8 @@ const INITS: Record<string, readonly [check: Check, accepts: boolean]> = {
   throws: [fail, false],
   'returns ws.stop': [(ws) => ws.stop('normal', REJECTED), false],
   'returns nothing': [() => {}, true],
+  'returns a state without ws.ok': [() => ({ user: 'ann' }), false],
+  'returns true': [() => true, false],
   'returns ws.push': [(ws) => ws.push({ error: 'unauthorized' }), true],
   'does not return its ws.stop': [(ws) => { ws.stop('normal', REJECTED) }, true],
   'returns because the client has left': [({ signal }) => untilAborted(signal), true],

@@ -11,7 +11,7 @@ import { startProgram } from '../helpers/example.ts'
 import { lockedVersionOf, runNpm } from '../helpers/npm.ts'
 import { pack } from '../helpers/pack.ts'
 import { startPostgres } from '../helpers/postgres.ts'
-import { apiOf, openClient, sendJson } from './helpers.ts'
+import { apiOf, errorOf, openClient, sendJson } from './helpers.ts'
 
 const MIKRO_ORM_VERSIONS = ['6.6.17', '7.2.16']
 const TSX_VERSION = '4.23.16'
@@ -35,9 +35,9 @@ for (const version of MIKRO_ORM_VERSIONS) {
       const { api, server, readBalance } = await connectThenChangeAccount(t, project)
       await api.deposit()
       t.equal(await readBalance(), 151)
-      await t.rejects(api.audit(), { statusCode: 403 })
+      t.hasStrict(await errorOf(api.audit()), { statusCode: 403 })
 
-      await t.rejects(api.failBeforeFlush(), { statusCode: 409 })
+      t.hasStrict(await errorOf(api.failBeforeFlush()), { statusCode: 409 })
       await api.deposit()
       t.equal(await readBalance(), 152, 'no call flushes the changes of a failed one')
 

@@ -177,6 +177,29 @@ void t.test('warns of other values that arrive as something else', async (t) => 
   t.strictSame(warningsOf(logs), lost.map((name) => `${name} output/value`))
 })
 
+void t.test('a nested Error sends its enumerable fields, unless they are stripped', async (t) => {
+  const fields = { code: '23505', detail: 'Key (email)=(ann@example.com) already exists.' }
+  const value = { error: Object.assign(new Error('duplicate key'), fields) }
+  const open = await sendEverywhere(t, 'zod', typed(), value)
+  t.strictSame(open.received, Array(5).fill({ error: fields }))
+  t.ok(warningsOf(open.logs).includes('get output/error'))
+
+  const schema = z.object({ error: z.object({ code: z.string() }) })
+  const stripped = await sendEverywhere(t, 'zod', schema, value)
+  t.strictSame(stripped.received, Array(5).fill({ error: { code: '23505' } }))
+})
+
+void t.test('an Error in an input causes a warning only without enumerable fields', async (t) => {
+  const { api, logs } = await serve(t, 'zod', {
+    echo: procedure.query({ input: z.any(), handler: (input) => input })
+  })
+  const error = Object.assign(new Error('failed'), { code: 'FAILED' })
+  t.strictSame(await api.echo({ error }), { error: { code: 'FAILED' } })
+  t.strictSame(logs, [])
+  t.strictSame(await api.echo({ error: new Error('failed') }), { error: {} })
+  t.strictSame(warningsOf(logs), ['echo input/error'])
+})
+
 void t.test('does not warn of a promise that the schema strips', async (t) => {
   const value = { name: 'Ada', pending: Promise.resolve() }
   const { logs } = await sendEverywhere(t, 'typebox', Type.Object({ name: Type.String() }), value)

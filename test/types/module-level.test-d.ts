@@ -46,6 +46,8 @@ const zod = Fastify().withTypeProvider<ZodTypeProvider>()
 zod.route({ method: 'GET', url: '/chat/:room', ...chat, preHandler: [async () => {}] })
 // @ts-expect-error -- an upgrade is a GET
 Fastify().route({ method: 'POST', url: '/chat/:room', ...chat })
+// @ts-expect-error -- hooks are added where the route is mounted
+defineWebsocketRoute({ websocketHandler: {}, onRequest: async () => {} })
 // @ts-expect-error -- a hook is a function
 Fastify().get('/chat/:room', { ...chat, onRequest: 'auth' })
 // @ts-expect-error -- no such option
