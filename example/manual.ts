@@ -1,5 +1,5 @@
 import { readdirSync, readFileSync } from 'node:fs'
-import { dirname, extname, join } from 'node:path'
+import { basename, dirname, extname, join } from 'node:path'
 import type { FastifyPluginAsync } from 'fastify'
 import markdownIt from 'markdown-it'
 
@@ -27,6 +27,7 @@ export const manual: FastifyPluginAsync<{ layout: string }> = async (app, { layo
   // Only these files are served, so no request can reach another.
   const paths = FOLDERS
     .flatMap((folder) => readdirSync(join(PACKAGE, folder)).map((name) => `${folder}/${name}`))
+    .filter((path) => !basename(path).startsWith('.'))
   const pathsByUrl = new Map([...FILES, ...paths].map((path) => [path.replace(/\.md$/, ''), path]))
 
   app.get<{ Params: { '*': string } }>('/read/*', (request, reply) => {

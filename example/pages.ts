@@ -38,7 +38,8 @@ export const { version } = require('fastify-websock/package.json') as { version:
 
 /** Serves the pages. They are read at startup, so no request can reach another file. */
 export const pages: FastifyPluginAsync<{ folder: string }> = async (app, { folder }) => {
-  const files = new Map(readdirSync(folder).map((name) => [name, readFileSync(join(folder, name))]))
+  const names = readdirSync(folder).filter((name) => !name.startsWith('.'))
+  const files = new Map(names.map((name) => [name, readFileSync(join(folder, name))]))
   const serve = (url: string, name: string): void => {
     app.get(url, (_request, reply) => {
       reply
