@@ -1,7 +1,7 @@
 'use strict'
 
 // `npm run size` prints the size of what browsers load: the client, minified and gzipped, and the
-// AsyncAPI page, each file gzipped separately. Tests check that both stay below their limits.
+// AsyncAPI page, each file gzipped separately.
 const { join } = require('node:path')
 const { gzipSync } = require('node:zlib')
 const { buildSync } = require('esbuild')
