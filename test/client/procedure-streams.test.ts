@@ -93,7 +93,7 @@ void t.test('has no timeout unless one is given', async (t) => {
   const { sim, api } = await simulateApi(t)
   const unlimited = collect(readStream(api.cards.words, 1))
   const limited = collect(readStream(api.cards.words, 1, { timeoutMs: 5000 }))
-  await sim.clock.advance(120_000)
+  await sim.clock.advance(86_400_000)
   t.equal(unlimited.outcome.status, 'pending')
   t.equal(limited.outcome.error.code, 'timeout')
   t.strictSame(sentValues(sim, '$leave'), [lastCall(sim).ref])

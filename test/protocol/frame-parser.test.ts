@@ -111,6 +111,15 @@ void t.test('limits a message to 16,384 fragments', async (t) => {
   t.match(parse([first, ...rest, frame(0, 'z')]).calls, [/^fail 1008/])
 })
 
+void t.test('allows one fragment per 64 bytes of a larger maxMessageBytes', async (t) => {
+  const options = { maxMessageBytes: 20_000 * 64 }
+  const empty = frame(0, '', { fin: false })
+  const inFragments = (count: number): Buffer[] =>
+    [frame(1, 'a', { fin: false }), Buffer.alloc((count - 2) * empty.length, empty), frame(0, 'z')]
+  t.strictSame(parse(inFragments(20_000), options).calls, ['text az 2'])
+  t.match(parse(inFragments(20_001), options).calls, [/^fail 1008/])
+})
+
 void t.test('a compressed payload may exceed the limit by the overhead of zlib', async (t) => {
   const announce = (length: bigint): readonly string[] =>
     parse([frame(2, '', { rsv: 4, length })], { inflates: true }).calls

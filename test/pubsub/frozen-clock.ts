@@ -40,7 +40,20 @@ export function test (title: string, run: (t: Test, clock: FrozenClock) => Promi
   })
 }
 
+/**
+ * Like `test`, but the shortest timers are frozen too, and a signal aborts a delay. The server's
+ * timeouts then expire at an exact time. Such a test cannot use `until`.
+ */
+export function exactTest (title: string, run: Parameters<typeof test>[1]): void {
+  test(title, (t, clock) => {
+    clock.isExact = true
+    return run(t, clock)
+  })
+}
+
 export class FrozenClock {
+  /** Set by `exactTest`. */
+  isExact = false
   /** An integer, so that differences are exact. */
   #now = Math.ceil(performance.now())
   /** In the order of their creation, which is the order in which simultaneous timers fire. */
@@ -91,14 +104,22 @@ export class FrozenClock {
     performance.now = () => this.#now
     Object.assign(globalThis, {
       setTimeout: (task: (...args: unknown[]) => void, ms = 0, ...args: unknown[]) =>
-        ms <= YIELD_MS ? setTimeout(task, ms, ...args) : this.#add(() => task(...args), ms),
+        ms <= YIELD_MS && !this.isExact
+          ? setTimeout(task, ms, ...args)
+          : this.#add(() => task(...args), ms),
       setInterval: (task: () => void, ms: number) => this.#add(task, ms, ms),
       clearTimeout: clear,
       clearInterval: clear
     })
     Object.assign(timerPromises, {
-      setTimeout: (ms: number) =>
-        new Promise<void>((resolve) => { globalThis.setTimeout(resolve, ms) })
+      setTimeout: (ms: number, _value?: undefined, { signal }: { signal?: AbortSignal } = {}) =>
+        new Promise<void>((resolve, reject) => {
+          if (this.isExact && signal !== undefined) {
+            signal.throwIfAborted()
+            signal.addEventListener('abort', () => reject(signal.reason))
+          }
+          globalThis.setTimeout(resolve, ms)
+        })
     })
     return () => {
       Reflect.deleteProperty(performance, 'now')

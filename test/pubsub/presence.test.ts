@@ -143,7 +143,7 @@ void t.test('rejects a received meta that is too large or too deeply nested', as
   const presence = createPresence()
   const entry = (json: string) => ['r', 'k', 'x.1', JSON.parse(json)]
   const nested = (levels: number) => `${'['.repeat(levels)}${']'.repeat(levels)}`
-  for (const json of [`"${'x'.repeat(9000)}"`, nested(65), nested(4096), nested(100_000)]) {
+  for (const json of [`"${'é'.repeat(4096)}"`, nested(65), nested(4096), nested(100_000)]) {
     t.notOk(presence.receive('x', delta(1, entry(json))))
     const part = { type: 'part', version: 1, part: 0, parts: 1, entries: [entry(json)] }
     t.notOk(presence.receive('x', part))
@@ -261,8 +261,10 @@ void t.test('remote entries above the limit are dropped, and requested again lat
       presence.receive(`x${node}`, delta(version, ...joins))
     }
   }
-  const count = topics.flatMap((topic) => presence.of(topic)).length
-  t.ok(count > 7_500 && count * 8_000 < 64 * 1024 * 1024, `${count} entries of 8 kB`)
+  const costs = topics.flatMap((topic) => presence.of(topic).map(({ key, address }) =>
+    JSON.stringify([topic, key, address, '']).length + meta.length + 128))
+  const freeBytes = costs.reduce((free, cost) => free - cost, 64 * 1024 * 1024)
+  t.ok(freeBytes >= 0 && freeBytes < Math.max(...costs), `${freeBytes} bytes of 64 MiB are free`)
   t.ok(incomplete > 0)
   for (let node = 0; node < 5; node++) presence.receive(`x${node}`, { type: 'bye' })
   presence.receive('x19', { type: 'beat', version: 10, hello: false })

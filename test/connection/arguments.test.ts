@@ -1,0 +1,45 @@
+import { pingFrame } from '../../src/index.ts'
+import { startManual } from '../helpers/manual-link.ts'
+import { wire } from '../helpers/raw.ts'
+import { turns } from '../helpers/until.ts'
+import { exactTest as test } from '../pubsub/frozen-clock.ts'
+
+const UNSENDABLE = { code: 'FST_WEBSOCK_UNSENDABLE' }
+
+test('ref.close accepts only valid codes, and a reason of up to 123 bytes', async (t) => {
+  const { client, ws } = await startManual(t)
+  const reason = '€'.repeat(41)
+  for (const code of [999, 1004, 1006, 1015, 2999, 3000.5, 5000]) {
+    t.throws(() => ws.ref.close(code), UNSENDABLE, `code ${code}`)
+  }
+  t.throws(() => ws.ref.close(1000, `${reason}x`), UNSENDABLE)
+  ws.ref.close(1014, reason)
+  await turns()
+  t.strictSame(wire(client), [`close 1014 ${reason}`])
+})
+
+for (const owner of ['ws', 'ref']) {
+  test(`${owner}.close sends 1000 by default`, async (t) => {
+    const { client, ws } = await startManual(t)
+    const target = owner === 'ws' ? ws : ws.ref
+    target.close()
+    await turns()
+    t.strictSame(wire(client), ['close 1000'])
+  })
+}
+
+test('a ping has at most 125 bytes', async (t) => {
+  const { client, ws } = await startManual(t)
+  const data = `${'é'.repeat(62)}x`
+  ws.send(pingFrame(data))
+  ws.send(pingFrame(`${data}x`))
+  await turns()
+  t.strictSame(wire(client), [`ping ${data}`, 'close 1011'])
+})
+
+test('closeAt rejects a time in seconds of any year from 2002 to 5000', async (t) => {
+  const { ws } = await startManual(t)
+  for (const year of [2002, 5000]) {
+    t.throws(() => ws.closeAt(Date.UTC(year, 0) / 1000), { code: 'FST_WEBSOCK_INVALID_TIME' })
+  }
+})
