@@ -96,6 +96,14 @@ test("slowPeer 'drop' keeps a large result for a client that pauses", async (t, 
   t.strictSame(reasons, [])
 })
 
+test("slowPeer 'drop' measures a large result in bytes, not in characters", async (t) => {
+  const options = { slowPeer: 'drop', maxBufferedBytes: 200_000 } as const
+  const { client, ws } = await startBehind(t, options, Array(20).fill('€'.repeat(10_000)))
+  await client.read()
+  t.equal(client.frames().length, 20)
+  t.equal(ws.droppedMessages, 0)
+})
+
 test('a client may leave 1,024 pongs unread at a time', async (t) => {
   const { client, ws } = await startManual(t)
   for (let round = 0; round < 2; round++) {
