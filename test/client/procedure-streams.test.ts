@@ -89,6 +89,12 @@ void t.test('throws the reason of its signal, and drops the buffered messages', 
   t.equal(sentValues(sim, '$call').length, 1, 'an aborted signal starts no call')
 })
 
+void t.test('sends its window to the server', async (t) => {
+  const { sim, api } = await simulateApi(t)
+  collect(readStream(api.cards.words, 1, { window: 4 }))
+  t.strictSame(sentValues(sim, 'window'), [4])
+})
+
 void t.test('has no timeout unless one is given', async (t) => {
   const { sim, api } = await simulateApi(t)
   const unlimited = collect(readStream(api.cards.words, 1))

@@ -1,6 +1,6 @@
 import { pingFrame } from '../../src/index.ts'
 import { startManual } from '../helpers/manual-link.ts'
-import { wire } from '../helpers/raw.ts'
+import { text, wire } from '../helpers/raw.ts'
 import { turns } from '../helpers/until.ts'
 import { exactTest as test } from '../pubsub/frozen-clock.ts'
 
@@ -42,4 +42,24 @@ test('closeAt rejects a time in seconds of any year from 2002 to 5000', async (t
   for (const year of [2002, 5000]) {
     t.throws(() => ws.closeAt(Date.UTC(year, 0) / 1000), { code: 'FST_WEBSOCK_INVALID_TIME' })
   }
+})
+
+test('a state of null replaces the state', async (t) => {
+  const { client } = await startManual(t, {}, {
+    init: (_args, ws) => ws.ok('ada'),
+    handleIn: (_message, user, ws) => ws.push(String(user), null)
+  })
+  await client.send(text('log out'), text('log out'))
+  t.strictSame(wire(client), ['text ada', 'text null'])
+})
+
+test('ws.publish excludes its own connection', async (t) => {
+  const { app, client, ws } = await startManual(t, {}, {
+    handleInfo: (info, _state, ws) => ws.push(String(info))
+  })
+  ws.subscribe('room')
+  ws.publish('room', 'own')
+  app.websock.publish('room', 'other')
+  await turns()
+  t.strictSame(wire(client), ['text other'])
 })

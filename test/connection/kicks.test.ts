@@ -60,6 +60,7 @@ void t.test('ref.close stops the concurrent calls that wait for a slot', async (
 
 void t.test('ref.close stops a call whose input is being validated', async (t) => {
   let writes = 0
+  let guards = 0
   let own: unknown
   const input = z.undefined().refine(async () => {
     await turns()
@@ -68,8 +69,9 @@ void t.test('ref.close stops a call whose input is being validated', async (t) =
   })
   const write = procedure.mutation({ input, handler () { writes++ } })
   const { unhandled } = await callAll(t, { write }, ['write'], {
-    zod: true, handler: { init (_args, ws) { own = ws } }
+    zod: true, handler: { init (_args, ws) { own = ws }, guard () { guards++ } }
   })
+  t.equal(guards, 0)
   t.equal(writes, 0)
   t.equal(unhandled, 1)
 })

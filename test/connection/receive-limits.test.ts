@@ -2,7 +2,7 @@ import { typed } from '../../src/index.ts'
 import { TEXT_PING } from '../../src/wire/text-ping.ts'
 import { connectManually, startManual } from '../helpers/manual-link.ts'
 import { binary, frame, text, wire } from '../helpers/raw.ts'
-import { startUntyped } from '../helpers/server.ts'
+import { startServer, startUntyped } from '../helpers/server.ts'
 import { gate, turns } from '../helpers/until.ts'
 import { exactTest as test } from '../pubsub/frozen-clock.ts'
 
@@ -41,6 +41,17 @@ for (const rateLimit of [{ messages: 10 }, { bytes: 100 }]) {
   })
 }
 
+test('neither ws.resume nor an emptied mailbox ends a pause of the rate limit', async (t) => {
+  const started = gate()
+  const options = { rateLimit: { messages: 1, over: 'wait' }, maxMailboxLength: 2 } as const
+  const { client, ws } = await startManual(t, options, { ...IGNORE, init: () => started.opened })
+  await client.send(...messages(3))
+  started.open()
+  await turns()
+  ws.resume()
+  t.ok(client.isPausedByServer)
+})
+
 test('only the first text ping is exempt from the rate limit', async (t) => {
   const { app } = await startUntyped(t, {
     schema: { websocket: { receive: typed() } },
@@ -56,7 +67,7 @@ test('only the first text ping is exempt from the rate limit', async (t) => {
 
 const BATCHING = {
   schema: { websocket: { receive: typed() } },
-  codec: { decodeAll: (data: string) => [...data], encode: String }
+  codec: { opcode: 'text', decodeAll: (data: string) => [...data], encode: String } as const
 }
 
 for (const [kind, sent, batching] of [
@@ -80,6 +91,31 @@ for (const [kind, sent, batching] of [
     started.open()
   })
 }
+
+for (const [count, closeCode] of [[17_000, undefined], [17_001, 1007]] as const) {
+  test(`17,000 × 64 bytes ${closeCode ? 'cannot' : 'can'} hold ${count} messages`, async (t) => {
+    const codec = { decodeAll: () => Array(count).fill(0), encode: String }
+    const { app } = await startUntyped(t, {
+      schema: BATCHING.schema,
+      websocketOptions: { maxMessageBytes: 2_000_000, codec },
+      websocketHandler: IGNORE
+    })
+    const client = await connectManually(t, app)
+    await client.send(text('x'.repeat(17_000 * 64)))
+    t.equal(client.closeCode, closeCode)
+  })
+}
+
+test('maxMessageBytes of the plugin applies to a `websocket: true` route', async (t) => {
+  const { app } = await startServer(t, (app) => {
+    app.get('/', { websocket: true }, () => {})
+  }, { websock: { maxMessageBytes: 10 } })
+  const client = await connectManually(t, app)
+  await client.send(text(TEN_BYTES))
+  t.equal(client.closeCode, undefined)
+  await client.send(text(`${TEN_BYTES}x`))
+  t.equal(client.closeCode, 1009)
+})
 
 test("with taskOverflow 'wait', a finished task of init adds no slot", async (t) => {
   const done = gate()

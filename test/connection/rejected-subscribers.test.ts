@@ -29,6 +29,8 @@ async function subscribeAndCheck (ws: any): Promise<void> {
 const REJECTIONS: Record<string, [code: number, reject: (ws: any) => unknown]> = {
   'a stop with its own code': [4403, (ws) => ws.stop('normal', [4403, 'not a member'])],
   'a stop with an error': [1011, (ws) => ws.stop(new Error('not a member'))],
+  'a stop with 1001': [1001, (ws) => ws.stop('normal', 1001)],
+  'a restart': [1012, (ws) => ws.stop('restart')],
   'ws.close': [4403, (ws) => ws.close(4403)],
   'an exception': [1011, () => { throw new Error('not a member') }]
 }

@@ -1,7 +1,7 @@
 import type { Test } from 'tap'
 import type { WebsockOptions } from '../../src/index.ts'
 import { startManual } from '../helpers/manual-link.ts'
-import { frame, text } from '../helpers/raw.ts'
+import { frame, text, wire } from '../helpers/raw.ts'
 import { gate, turns } from '../helpers/until.ts'
 import { exactTest as test } from '../pubsub/frozen-clock.ts'
 
@@ -104,6 +104,12 @@ test("slowPeer 'drop' measures a large result in bytes, not in characters", asyn
   t.equal(ws.droppedMessages, 0)
 })
 
+test("slowPeer 'drop' drops a large result that finds the buffer full", async (t) => {
+  const { client, ws } = await startBehind(t, { slowPeer: 'drop' })
+  await client.send(text('download again'))
+  t.equal(ws.droppedMessages, 2)
+})
+
 test('a client may leave 1,024 pongs unread at a time', async (t) => {
   const { client, ws } = await startManual(t)
   for (let round = 0; round < 2; round++) {
@@ -134,6 +140,34 @@ for (const [message, held] of [[MESSAGE, 16], ['x', 25]] as const) {
     t.equal(ws.droppedMessages, 30 - held)
   })
 }
+
+test("too many broadcasts before a result close with slowPeer 'wait' too", async (t) => {
+  const { reasons } = await startManual(t, { maxBufferedBytes: 1600, slowPeer: 'wait' }, {
+    init (_args, ws) {
+      ws.subscribe('room')
+      for (let count = 0; count < 17; count++) ws.server.websock.broadcast('room', MESSAGE)
+    }
+  })
+  t.match(reasons, SLOW_PEER)
+})
+
+test('subscribing again buffers broadcasts until the result of that callback', async (t) => {
+  const loaded = gate()
+  const { app, client, ws } = await startManual(t, {}, {
+    async handleIn (_message, _state, ws) {
+      ws.subscribe('room')
+      await loaded.opened
+      return ws.push('snapshot')
+    }
+  })
+  ws.subscribe('room')
+  await client.send(text('reload'))
+  app.websock.broadcast('room', MESSAGE)
+  t.equal(ws.bufferedBytes, 100)
+  loaded.open()
+  await turns()
+  t.strictSame(wire(client), ['text snapshot', `text ${MESSAGE}`])
+})
 
 for (const larger of ['maxBufferedBytes', 'maxMailboxBytes']) {
   const options = { maxBufferedBytes: 512, maxMailboxBytes: 512, [larger]: 1024 }

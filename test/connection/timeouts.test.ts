@@ -1,8 +1,8 @@
-import type { Test } from 'tap'
+import root, { type Test } from 'tap'
 import type { WebsockOptions } from '../../src/index.ts'
 import { startManual } from '../helpers/manual-link.ts'
 import { closeFrame, text, wire } from '../helpers/raw.ts'
-import { turns } from '../helpers/until.ts'
+import { turns, watchProcess } from '../helpers/until.ts'
 import { exactTest as test } from '../pubsub/frozen-clock.ts'
 
 /** A client that reads slowly needs a minute for this. */
@@ -65,6 +65,17 @@ const TIMEOUTS: Record<string, Timeout> = {
       await client.send(text('work'))
       void app.websock.drain({ timeoutMs: DAY_MS })
       return () => client.closeCode === 1012
+    }
+  },
+  "a callback during a drain with 'finish'": {
+    option: 'terminateTimeoutMs',
+    defaultMs: 5_000,
+    async start (t, options) {
+      const { app, client, reasons } =
+        await startManual(t, { ...options, shutdownMessages: 'finish' }, { handleIn: hang })
+      await client.send(text('work'))
+      void app.websock.drain({ timeoutMs: DAY_MS })
+      return () => reasons.length > 0
     }
   },
   terminate: {
@@ -154,6 +165,14 @@ test('the heartbeat pings after 30 s, and waits 20 s, not counting stalls', asyn
   t.strictSame(reasons, [{ type: 'timeout' }])
 })
 
+test('ref.replace resolves with false if the running callback times out', async (t, clock) => {
+  const { client, ws } = await startManual(t, {}, { handleIn: hang })
+  await client.send(text('work'))
+  const replaced = ws.ref.replace()
+  t.equal(await clock.runUntilSettled(replaced), 5_000)
+  t.equal(await replaced, false)
+})
+
 test('ws.ask waits 10 s by default', async (t, clock) => {
   const { ws } = await startManual(t)
   const answer = ws.ask((ref: string) => ref)
@@ -169,6 +188,14 @@ test('closeAt waits for a time beyond the longest delay of a timer', async (t, c
   await clock.stall(30 * DAY_MS - 1_000)
   t.equal(await clock.runUntil(() => ws.signal.aborted), 1_000)
   t.strictSame(wire(client), ['close 4001 expired'])
+})
+
+void root.test('closeAt with a distant time does not overflow a real timer', async (t) => {
+  const { ws } = await startManual(t)
+  const warnings = watchProcess(t, 'warning')
+  ws.closeAt(Date.now() + 30 * DAY_MS)
+  await turns()
+  t.strictSame(warnings, [])
 })
 
 test('closeAt handles no message from the millisecond of its time', async (t) => {

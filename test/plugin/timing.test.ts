@@ -1,5 +1,5 @@
 import { connectManually, startManual, type ManualClient } from '../helpers/manual-link.ts'
-import { frame, wire } from '../helpers/raw.ts'
+import { frame, text, wire } from '../helpers/raw.ts'
 import { startRoute } from '../helpers/server.ts'
 import { exactTest as test } from '../pubsub/frozen-clock.ts'
 
@@ -19,6 +19,26 @@ for (const method of ['close', 'drain']) {
     t.ok(clients.every(({ isDestroyed }) => isDestroyed))
   })
 }
+
+test("with 'finish', the close frame follows half of a short drain", async (t, clock) => {
+  const { app, client } = await startManual(t, { shutdownMessages: 'finish' }, {
+    handleIn: () => new Promise<void>((resolve) => { setTimeout(resolve, 100) })
+  })
+  await client.send(...Array(30).fill(text('work')))
+  void app.websock.drain({ timeoutMs: 2_000 })
+  // It also waits for the callback that is running then.
+  t.equal(await clock.runUntil(() => client.closeCode === 1012), 1_000 + 100)
+})
+
+test('a closing socket is not listed, but counts towards maxConnections', async (t, clock) => {
+  const { app, ws } = await startManual(t, { maxConnections: 1 })
+  ws.close()
+  await clock.advance(4_999)
+  t.strictSame([...app.websock.connections], [])
+  t.equal((await connectManually(t, app)).status, 503)
+  await clock.advance(1)
+  t.equal((await connectManually(t, app)).status, 101)
+})
 
 for (const [heartbeatTimeoutMs, probeMs] of [[20_000, 5_000], [2_000, 2_000]] as const) {
   test(`maxConnections frees the slot of a dead client after ${probeMs} ms`, async (t, clock) => {

@@ -165,21 +165,26 @@ void t.test('a call that is cancelled during its validation does not start', asy
   t.strictSame(ran, [])
 })
 
-void t.test('a call is discarded if the server closes during its validation', async (t) => {
-  const sockets: any[] = []
-  const events: string[] = []
-  const { peer, gates, ran, pass } = await serveGated(t, {
-    init: (_request: unknown, ws: unknown) => { sockets.push(ws) },
-    guard: () => { events.push('guard') },
-    terminate: () => { events.push('terminate') }
+for (const [cause, close] of [
+  ['the server closes', (ws: any) => ws.close(4401)],
+  ['the connection fails', (ws: any) => ws.run(reject)]
+] as const) {
+  void t.test(`a call is discarded if ${cause} during its validation`, async (t) => {
+    const sockets: any[] = []
+    const events: string[] = []
+    const { peer, gates, ran, pass } = await serveGated(t, {
+      init: (_request: unknown, ws: unknown) => { sockets.push(ws) },
+      guard: () => { events.push('guard') },
+      terminate: () => { events.push('terminate') }
+    })
+    peer.call('write', 1, 'late')
+    await until(() => gates.length === 1 && sockets.length === 2)
+    for (const ws of sockets) close(ws)
+    await pass()
+    await until(() => events.length === 2)
+    t.strictSame({ events, ran }, { events: ['terminate', 'terminate'], ran: [] })
   })
-  peer.call('write', 1, 'late')
-  await until(() => gates.length === 1 && sockets.length === 2)
-  for (const ws of sockets) ws.close(4401)
-  await pass()
-  await until(() => events.length === 2)
-  t.strictSame({ events, ran }, { events: ['terminate', 'terminate'], ran: [] })
-})
+}
 
 const ASYNC_OUTPUTS: Record<string, [Library, object]> = {
   refinement: ['zod', z.object({ a: z.string().refine(reject) })],

@@ -1,8 +1,8 @@
-import type { Test } from 'tap'
+import root, { type Test } from 'tap'
 import { typed, type WebsockOptions } from '../../src/index.ts'
 import { startManual } from '../helpers/manual-link.ts'
 import { text } from '../helpers/raw.ts'
-import { gate, turns } from '../helpers/until.ts'
+import { gate, turns, watchProcess } from '../helpers/until.ts'
 import { exactTest as test } from '../pubsub/frozen-clock.ts'
 import { aborted, brief, procedure } from './server.ts'
 
@@ -33,6 +33,14 @@ for (const [definition, ms] of [[{}, 60_000], [{ stallTimeoutMs: 90_000 }, 90_00
     t.strictSame(replies(), ['1 408'])
   })
 }
+
+void root.test('a stallTimeoutMs of Infinity does not overflow a real timer', async (t) => {
+  const feed = procedure.stream({ stallTimeoutMs: Infinity, handler: count })
+  const { send } = await start(t, { feed })
+  const warnings = watchProcess(t, 'warning')
+  await send(READ_ONE)
+  t.strictSame(warnings, [])
+})
 
 test('a stream message may take minutes while the client keeps reading', async (t, clock) => {
   const feed = procedure.stream({ async * handler () { yield 'x'.repeat(8 * 65_536) } })
@@ -126,7 +134,7 @@ for (const [when, options, delayMs, expected] of [
   ['after 5 s', {}, 5_001, 1],
   ['with a rateLimit', { rateLimit: { messages: 100 } }, 0, 1]
 ] as const) {
-  test(`a join may buffer ${expected} times maxBufferedBytes ${when}`, async (t, clock) => {
+  test(`a join may buffer ${expected} × maxBufferedBytes ${when}`, async (t, clock) => {
     const calls: Array<{ send (message: string): void }> = []
     const room = procedure.join({ handler (_input, call) { calls.push(call) } })
     const { client, ws, send } = await start(t, { room }, { maxBufferedBytes: 100_000, ...options })

@@ -82,10 +82,13 @@ void t.test('compression is not negotiated with Safari 15.0 to 15.3', async (t) 
   const mac = `Mozilla/5.0 (Macintosh; Intel Mac OS X 10_15_7) ${webKit}`
   for (const [agent, isDeflated] of [
     [`${mac} Version/15.0 Safari/605.1.15`, false],
+    [`${mac} Version/15.1 Safari/605.1.15`, false],
+    [`${mac} Version/15.2 Safari/605.1.15`, false],
     [`${mac} Version/15.3.1 Safari/605.1.15`, false],
     [`${mac} Version/15.4 Safari/605.1.15`, true],
     [`${mac} Version/15.30 Safari/605.1.15`, true],
     [`${mac} Chrome/120.0.0.0 Safari/537.36`, true],
+    [`Mozilla/5.0 (iPhone; CPU iPhone OS 15_0 like Mac OS X) ${webKit} CriOS/97.0`, false],
     [`Mozilla/5.0 (iPhone; CPU iPhone OS 15_3_1 like Mac OS X) ${webKit} CriOS/97.0`, false],
     [`Mozilla/5.0 (iPhone; CPU iPhone OS 15_4 like Mac OS X) ${webKit} CriOS/97.0`, true]
   ] as const) {

@@ -75,6 +75,27 @@ test('endJoins ends nothing if the earlier messages are not stored in time', asy
   t.strictSame(broker.topics, ['e:room a'])
 })
 
+test('endJoins waits 5 s for a history that is slower than the broker', async (t, clock) => {
+  const inner = new MemoryNetwork({ log: true }).createEngine()
+  const hang = (): Promise<never> => new Promise(() => {})
+  const engine: Engine = { ...inner, log: { ...inner.log!, append: hang, appendOnce: hang } }
+  const { app: { websock } } = await startServer(t, () => {}, { websock: { engine } })
+  await clock.runUntil(() => websock.ready())
+  void websock.broadcast(room('a'), SAID)
+  const ended = websock.endJoins(room('a'))
+  t.equal(await clock.runUntilSettled(ended), 5_000)
+  await t.rejects(ended, UNCONFIRMED)
+})
+
+test('revoke settles within 5 s if the broker connects just before', async (t, clock) => {
+  const { websock, network } = await start(t, clock, { isReady: false })
+  const revoked = websock.revoke('a')
+  await clock.advance(4_900)
+  network.goUp()
+  t.equal(await clock.runUntilSettled(revoked), 100)
+  await t.resolves(revoked)
+})
+
 test('app.close() sends an end that was not awaited', async (t, clock) => {
   const { app, websock, broker } = await start(t, clock)
   void websock.broadcast(room('a'), SAID)
