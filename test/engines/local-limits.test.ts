@@ -78,7 +78,7 @@ test('a process that shuts down loses no message, and causes no gap', async (t, 
   await clock.advance(1_000)
   // Without a goodbye, a process that is this far behind would report a gap.
   socket.pause()
-  await clock.advance(3_000)
+  await clock.advance(5_000)
   const stopped = Promise.all([publishMebibytes(publisher, 2), publisher.stop()])
   socket.resume()
   await stopped

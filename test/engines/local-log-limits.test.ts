@@ -1,4 +1,5 @@
-import { writeFileSync } from 'node:fs'
+import { rmSync, statSync, utimesSync, writeFileSync } from 'node:fs'
+import { uptime } from 'node:os'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { createFolder } from '../helpers/brokers.ts'
@@ -93,4 +94,50 @@ void t.test('a corrupt file is replaced, with a warning', { skip }, async (t) =>
   writeFileSync(join(folder, 'log.db'), 'x'.repeat(50_000))
   const { node } = await start(t, KEEP, folder)
   t.match(node.warnings[0], { message: /is corrupt and is replaced/ })
+})
+
+void t.test('a full database evicts ids along with their messages', { skip }, async (t) => {
+  const { log, database, append } = await start(t)
+  database.exec('PRAGMA max_page_count = 40')
+  for (let count = 0; count < 5; count++) await log.append('k:b', Buffer.alloc(40_000), KEEP)
+  t.equal(await append(0), true)
+})
+
+void t.test('a full disk rejects a message, and evicts nothing', { skip }, async (t) => {
+  const full = Object.assign(new Error('database or disk is full'), { code: 'SQLITE_FULL' })
+  let isFull = false
+  const { log } = await startLog(t, createFolder(t), class extends Database {
+    override prepare (sql: string) {
+      const statement = super.prepare(sql)
+      const run = statement.run.bind(statement)
+      statement.run = (...values) => {
+        if (isFull && sql.startsWith('INSERT')) throw full
+        return run(...values)
+      }
+      return statement
+    }
+  })
+  await log.append('k:a', Buffer.from('one'), KEEP)
+  isFull = true
+  await t.rejects(log.append('k:a', Buffer.from('two'), KEEP), { code: 'SQLITE_FULL' })
+  isFull = false
+  t.equal((await log.read('k:a', undefined, 10)).entries.length, 1)
+})
+
+void t.test('the database is created again in a private folder', { skip }, async (t) => {
+  const { folder, append } = await start(t)
+  rmSync(folder, { recursive: true })
+  t.equal(await append(0), true)
+  t.equal(statSync(folder).mode & 0o777, 0o700)
+})
+
+void t.test('a named engine keeps a file that was written since the boot', { skip }, async (t) => {
+  const name = `test-boot-${process.pid}`
+  const folder = join('/tmp', `websock-${process.getuid?.()}`, name)
+  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+  await (await start(t, KEEP, name)).node.stop()
+  const seconds = Date.now() / 1000 - uptime() / 2
+  utimesSync(join(folder, 'log.db'), seconds, seconds)
+  const { log } = await startLog(t, name)
+  t.equal((await log.read('k:a', undefined, 10)).entries.length, 1)
 })

@@ -57,7 +57,12 @@ async function start (t: Test, name: string): Promise<string> {
 void t.test('a name stands for a private folder in /tmp, whatever TMPDIR is', {
   skip
 }, async (t) => {
-  t.intercept(process, 'env', { value: { ...process.env, TMPDIR: createFolder(t) } })
+  const { TMPDIR } = process.env
+  process.env['TMPDIR'] = createFolder(t)
+  t.teardown(() => {
+    if (TMPDIR === undefined) delete process.env['TMPDIR']
+    else process.env['TMPDIR'] = TMPDIR
+  })
   simulateOwners(t)
   t.equal(await start(t, 'chat'), 'up')
   t.strictSame([modeOf(NAMED_PARENT), modeOf(NAMED_FOLDER)], [0o700, 0o700])

@@ -36,7 +36,7 @@ const attemptsAt = ({ seen }: Proxy): string[] =>
   seen.filter((each) => /^(upgrade|open)/.test(each))
 
 for (const [Class, status] of [
-  [WebSocket, 503], [WebSocket, 429], [BrowserWebSocket, 503]
+  [WebSocket, 500], [WebSocket, 503], [WebSocket, 429], [BrowserWebSocket, 503]
 ] as Array<[WebSocketConstructor, number]>) {
   void t.test(`stays on WebSockets after one ${status}, with ${Class.name}`, async (t) => {
     const { url } = await startWithHook(t, async (number) => number === 1 ? status : undefined)

@@ -7,6 +7,7 @@ import { TYPE } from './helpers.ts'
 
 const CHECKS: Record<string, (socket: TLSSocket) => unknown> = {
   authorized: (socket) => socket.authorized,
+  encrypted: (socket) => socket.encrypted && socket.authorized,
   authorizationError: (socket) => !socket.authorizationError,
   getPeerCertificate: (socket) => socket.getPeerCertificate().subject,
   getPeerX509Certificate: (socket) => socket.getPeerX509Certificate()

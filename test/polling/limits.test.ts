@@ -58,6 +58,8 @@ void t.test('stalled uploads above 16 MiB are dropped, and block no other reques
   await until(() => (app.websock.stats().polling?.responses[429] ?? 0) >= 10)
   t.equal((await connection.send(0, text('one'))).status, 200)
   t.strictSame(textsOf(await connection.poll(0)), ['one'])
+  const dropped = app.websock.stats().polling?.responses[429] ?? 0
+  t.ok(dropped <= 20, `only ${dropped} are dropped`)
 })
 
 void t.test('allows eight unread responses per connection, each for 30 s', async (t) => {

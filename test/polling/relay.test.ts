@@ -111,6 +111,16 @@ void t.test('an answer that has become too large for the broker is a 503', async
   t.equal((await relayed.poll(0)).status, 503)
 })
 
+void t.test('a status that no node sends is not passed on from the broker', async (t) => {
+  const { owner, relayed } = await startPair(t)
+  const { publish } = owner.engine
+  owner.engine.publish = (topic, payload) => {
+    const changed = Buffer.from(payload).toString('latin1').replace('"status":200', '"status":302')
+    return publish(topic, Buffer.from(changed, 'latin1'))
+  }
+  t.equal((await relayed.send(0, text('one'))).status, 410)
+})
+
 void t.test('a held poll ends when the owner shuts down', async (t) => {
   const { owner, direct, relayed } = await startPair(t, { drain: { timeoutMs: 60_000 } })
   const clock = new TestClock(owner.app)

@@ -8,7 +8,7 @@ import { room, send, startRooms, type Said } from '../helpers/kept-rooms.ts'
 import type { App, Teardown } from '../helpers/server.ts'
 import { turns, until } from '../helpers/until.ts'
 import { test } from './frozen-clock.ts'
-import { logsMatching, startMemoryNode, startNode } from './kept-helpers.ts'
+import { logsMatching, readHistory, startMemoryNode, startNode } from './kept-helpers.ts'
 
 const MINUTE = 60_000
 const WEEK = 7 * 24 * 60 * MINUTE
@@ -145,7 +145,7 @@ test('a message is buffered for all of keep.ms, and can then be retried', async 
   t.type(await app.websock.broadcast(news, SAID), 'string')
 })
 
-test('a failed append with an id is dropped after 60 s', async (t, clock) => {
+test('an append with an id fails after 5 s, and is dropped after 60 s', async (t, clock) => {
   const { app, network, stats } = await startMemoryNode(t)
   network.goDown()
   const news = topic('news', { keep: { messages: 1, ms: WEEK } })
@@ -155,8 +155,8 @@ test('a failed append with an id is dropped after 60 s', async (t, clock) => {
   const failed = t.rejects(createCaller({ say }, { server: app }).say(), {
     code: 'FST_WEBSOCK_UNCONFIRMED'
   })
-  t.equal(await clock.runUntil(() => stats().lost === 1), MINUTE)
-  await failed
+  t.equal(await clock.runUntilSettled(failed), 5_000)
+  t.equal(await clock.runUntil(() => stats().lost === 1), MINUTE - 5_000)
 })
 
 test('the buffer counts 400 extra bytes per message, and frees them again', async (t) => {
@@ -228,4 +228,27 @@ test('without appendOnce, a broadcast waits for as long as the log does', async 
   const result = node.broadcastOnce(1)
   t.equal(await clock.runUntilSettled(result), 20_000)
   t.type(await result, 'string')
+})
+
+test('without appendOnce, 16 MiB wait for the first connection', async (t) => {
+  const log = new ForgetfulLog()
+  log.network.goDown()
+  const node = await startRooms(t, { engine: log.engine })
+  for (const n of countUp(17)) void node.broadcastOnce(n, undefined, 'x'.repeat(1_000_000))
+  t.hasStrict(node.app.websock.stats().kept, { held: 16, lost: 1 })
+})
+
+void t.test('a message must leave room for its position in the payload limit', async (t) => {
+  const { log, broadcastOnce } = await startMemoryNode(t)
+  await broadcastOnce(1, undefined, '')
+  const { entries: [empty] } = await log.read('k:room a', undefined, 1)
+  const text = 'x'.repeat(MIB - 120 - empty!.payload.length)
+  t.type(await broadcastOnce(1, undefined, text), 'string')
+  t.throws(() => broadcastOnce(1, undefined, `${text}x`), { code: 'FST_WEBSOCK_UNSENDABLE' })
+})
+
+void t.test('`last` replays at most keep.messages, even if the log has more', async (t) => {
+  const node = await startNode(t, new ForgetfulLog().engine)
+  await node.emit('a', ...countUp(15))
+  t.strictSame(await readHistory(t, node), countUp(15).slice(5))
 })

@@ -7,6 +7,7 @@ import { countUp } from '../../src/testing/engines/node.ts'
 import { connect, refused } from '../helpers/client.ts'
 import { ForgetfulLog } from '../helpers/forgetful-log.ts'
 import { join, room, startRooms } from '../helpers/kept-rooms.ts'
+import { openRaw } from '../helpers/raw.ts'
 import {
   addUntyped, echo, startRoute, startServer, startUntyped, type LogLine, type TestServer
 } from '../helpers/server.ts'
@@ -110,9 +111,57 @@ for (const [title, message, problem] of [
   })
 }
 
+test("a connection does not log a codec's error, which may quote the message", async (t) => {
+  const codec = {
+    encode: String,
+    decode (data: unknown) { throw new SyntaxError(`cannot parse ${data}`) }
+  }
+  const server = await startUntyped(t, {
+    schema: { websocket: { receive: { type: 'object' } } },
+    websocketOptions: { codec },
+    websocketHandler: { handleIn () {} }
+  }, { level: 'trace' })
+  const client = await connect(t, server.url('/'))
+  client.send(SECRET)
+  await until(() => entriesOf(server, 'websocket closed').length > 0)
+  assertLogged(t, server, 'a websocket message was refused', { code: 1007 })
+})
+
+test('a connection whose mailbox is full logs a warning with the limit', async (t) => {
+  const server = await startRoute(t, { handleInfo () {} }, {
+    maxMailboxInfos: 1, infoOverflow: 'drop'
+  })
+  await connect(t, server.url('/'))
+  for (const { ref } of server.app.websock.connections) {
+    for (let count = 0; count < 3; count++) ref.post(SECRET)
+  }
+  assertLogged(t, server, 'the mailbox is full', { level: WARN })
+  t.match(server.logs[0]?.err?.message, 'maxMailboxInfos')
+})
+
+test('a connection that outlasts a drain is counted in a warning', async (t, clock) => {
+  const server = await startRoute(t, echo, { shutdownMessages: 'finish' })
+  await openRaw(t, server.port)
+  await Promise.all([server.app.websock.drain({ timeoutMs: 10 }), clock.advance(10)])
+  assertLogged(t, server, 'a shutdown has timed out', { level: WARN, connections: 1 })
+})
+
+test('what a call cannot send is logged as an error', async (t) => {
+  const server = await startProcedures(t, {
+    get: procedure.query({ handler: () => ({ user: Promise.reject(new Error('denied')) }) }),
+    watch: procedure.join({ message: z.number(), handler: (_input, call) => call.subscribe('a') })
+  }, { zod: true })
+  await server.peer.ask('get')
+  await server.peer.enter('watch', 1)
+  server.websock.broadcast('a', SECRET)
+  await server.peer.rest()
+  assertLogged(t, server, 'a promise that a procedure has sent', { level: ERROR, err: DENIED })
+  assertLogged(t, server, 'a broadcast does not match', { level: ERROR, procedure: 'watch' })
+})
+
 test('an invalid call logs ten paths, of at most 200 characters', async (t) => {
   const buy = procedure.mutation({ input: z.record(z.string(), z.number()), handler () {} })
-  const server = await startProcedures(t, { buy }, { level: 'debug', zod: true })
+  const server = await startProcedures(t, { buy }, { level: 'trace', zod: true })
   const keys = [LONG_KEY, ...'abcdefghijk']
   await server.peer.ask('buy', Object.fromEntries(keys.map((key) => [key, SECRET])))
   assertLogged(t, server, 'a websocket request failed', { level: DEBUG, statusCode: 400 })
@@ -252,6 +301,16 @@ test('an app starts and closes although its engine can do neither', async (t, cl
   await node.close(clock)
   assertLogged(t, node, 'the engine cannot start', { level: ERROR, err: DENIED })
   assertLogged(t, node, 'the engine failed to stop', { level: ERROR, err: DENIED })
+})
+
+test('publications after an engine has stopped are logged once', async (t, clock) => {
+  const node = await startWithEngine(t)
+  await node.close(clock)
+  for (const ms of [0, DAY]) {
+    await clock.stall(ms)
+    node.websock.publish('news', SECRET)
+  }
+  assertLogged(t, node, 'publications are lost: the engine has stopped', { level: WARN })
 })
 
 test('more than 16 MiB before an engine connects are logged as lost', async (t) => {

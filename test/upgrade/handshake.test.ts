@@ -162,7 +162,7 @@ void t.test('parses header lists and selects the subprotocol in server order', a
   const offers = ([
     // RFC 9110 §5.6.1.2: empty elements of a list are ignored.
     ['v1, v2', 'v2'], ['v0, v1', 'v1'], ['v1,', 'v1'], ['v0, ,v1', 'v1'], ['', 'null'],
-    [' , ', 'null'], ['v3', 'null']
+    [' , ', 'null'], ['v3', 'null'], ['v10', 'null'], ['V1', 'null'], ['bearer.v2, v1', 'v1']
   ] as const).map(([list, chosen]) => [{ 'Sec-WebSocket-Protocol': list }, chosen] as const)
   for (const [headers, chosen] of [
     [{ Upgrade: 'foo, websocket' }, 'null'],
@@ -220,4 +220,13 @@ void t.test('a strict headers schema does not affect the handshake', async (t) =
   const client = await connect(t, server.url('/ws'), { headers: { 'X-Level': '3' }, protocols })
   t.equal(await client.next(), '4 v1')
   t.equal((await refused(server.url('/ws'), { protocols })).status, 400)
+})
+
+void t.test('rejects a second Host header in any letter case', async (t) => {
+  const { port } = await startServer(t, (app) => app.get('/', { websocketHandler: {} }))
+  for (const name of ['host', 'HOST']) {
+    const client = (await connectRaw(t, port)).write(handshake('/', { [name]: 'other.example' }))
+    await client.until(({ text }) => text.includes('\r\n\r\n'))
+    t.equal(client.status, 400, name)
+  }
 })

@@ -89,6 +89,8 @@ const LISTS: ReadonlyArray<readonly [list: string, passes: string, fails: string
   ],
   ['ws://example.com', 'ws://example.com', 'ws://example.com:81'],
   ['http://example.com', 'http://example.com', 'http://example.com:81 https://example.com'],
+  ['file://', 'file://', 'null app://'],
+  ['null', 'null', 'file:// nonsense'],
   ['//example.com:80', 'http://example.com', 'https://example.com'],
   ['https://example.com:443', 'https://example.com', 'http://example.com:443'],
   ['HTTPS://Example.COM:8443', 'https://example.com:8443', 'https://example.com'],
