@@ -14,6 +14,8 @@ const MINUTE = 60_000
 const WEEK = 7 * 24 * 60 * MINUTE
 const MIB = 1024 * 1024
 const INVALID = { code: 'FST_WEBSOCK_INVALID_OPTION' }
+/** On the frozen clock, a drain always lasts until its timeout. */
+const SHORT_DRAIN = { drain: { timeoutMs: 10 } }
 const SAID: Said = { event: 'said', n: 1 }
 
 function countOpening ({ websock }: App): number | undefined {
@@ -23,7 +25,7 @@ function countOpening ({ websock }: App): number | undefined {
 /** Starts a node without an engine, whose route `/news` follows a topic with this `keep`. */
 async function startNews (t: Teardown, keep: Keep) {
   const news = topic('news', { keep })
-  const node = await startRooms(t, {}, (app) => {
+  const node = await startRooms(t, SHORT_DRAIN, (app) => {
     app.get('/news', {
       schema: { websocket: { send } },
       websocketHandler: { async init (_args, ws) { await ws.follow(news, '', { last: 1 }) } }
@@ -62,7 +64,7 @@ const LARGE = { messages: 3, ms: WEEK }
 
 for (const [order, keeps] of [['first', [LARGE, SMALL]], ['last', [SMALL, LARGE]]] as const) {
   test(`the larger keep applies for a whole week if it is used ${order}`, async (t, clock) => {
-    const { app } = await startRooms(t)
+    const { app } = await startRooms(t, SHORT_DRAIN)
     for (const keep of [...keeps, ...keeps]) await app.websock.broadcast(topic('a', { keep }), SAID)
     await clock.stall(WEEK)
     t.equal(app.websock.stats().kept.messages, 3)
@@ -113,7 +115,7 @@ test('the newest keep.messages ids outlast two minutes', async (t, clock) => {
 })
 
 test('a broadcast waits 8 s for a connected broker', async (t, clock) => {
-  const node = await startMemoryNode(t)
+  const node = await startMemoryNode(t, SHORT_DRAIN)
   node.log.appendOnce = () => new Promise(() => {})
   const result = node.broadcastOnce(1)
   t.equal(await clock.runUntilSettled(result), 8_000)
@@ -122,7 +124,7 @@ test('a broadcast waits 8 s for a connected broker', async (t, clock) => {
 
 for (const [ms, stored] of [[12_000, 1], [12_001, 2]] as const) {
   test(`a retry without an id is recognized for 12 s: ${ms} ms later`, async (t, clock) => {
-    const { app, network, log } = await startMemoryNode(t)
+    const { app, network, log } = await startMemoryNode(t, SHORT_DRAIN)
     network.goDown()
     await clock.runUntilSettled(app.websock.broadcast(room('a'), SAID))
     network.goUp()
@@ -133,7 +135,7 @@ for (const [ms, stored] of [[12_000, 1], [12_001, 2]] as const) {
 }
 
 test('a message is buffered for all of keep.ms, and can then be retried', async (t, clock) => {
-  const { app, network, stats } = await startMemoryNode(t)
+  const { app, network, stats } = await startMemoryNode(t, SHORT_DRAIN)
   const news = topic('news', { keep: { messages: 1, ms: WEEK } })
   network.goDown()
   void app.websock.broadcast(news, SAID)
@@ -146,7 +148,7 @@ test('a message is buffered for all of keep.ms, and can then be retried', async 
 })
 
 test('an append with an id fails after 5 s, and is dropped after 60 s', async (t, clock) => {
-  const { app, network, stats } = await startMemoryNode(t)
+  const { app, network, stats } = await startMemoryNode(t, SHORT_DRAIN)
   network.goDown()
   const news = topic('news', { keep: { messages: 1, ms: WEEK } })
   const say = createProcedure().mutation({
@@ -160,7 +162,7 @@ test('an append with an id fails after 5 s, and is dropped after 60 s', async (t
 })
 
 test('the buffer counts 400 extra bytes per message, and frees them again', async (t) => {
-  const { log, network, stats, broadcastOnce } = await startMemoryNode(t)
+  const { log, network, stats, broadcastOnce } = await startMemoryNode(t, SHORT_DRAIN)
   const text = '€'.repeat(10_000)
   await Promise.all(countUp(100).map(() => broadcastOnce(1, undefined, text)))
   const { entries: [entry] } = await log.read('k:room a', undefined, 1)
@@ -171,19 +173,18 @@ test('the buffer counts 400 extra bytes per message, and frees them again', asyn
 })
 
 test('app.close() waits 5 s for a buffered message', async (t, clock) => {
-  // On the frozen clock, a drain always lasts until its timeout.
-  const node = await startMemoryNode(t, { drain: { timeoutMs: 10 } })
+  const node = await startMemoryNode(t, SHORT_DRAIN)
   node.network.goDown()
   void node.broadcastOnce(1)
   const closed = node.app.close()
-  t.equal(await clock.runUntil(() => node.stats().lost === 1), 10 + 5_000)
+  t.equal(await clock.runUntil(() => node.stats().lost === 1), SHORT_DRAIN.drain.timeoutMs + 5_000)
   await clock.runUntil(() => !node.app.server.listening)
   await closed
   t.hasStrict(logsMatching(node, /^kept messages are lost/)[0], { level: 50, lost: 1 })
 })
 
 test('following waits 2 s for a broker that is unavailable', async (t, clock) => {
-  const { app, network, url } = await startMemoryNode(t)
+  const { app, network, url } = await startMemoryNode(t, SHORT_DRAIN)
   network.goDown()
   const client = await connect(t, url('/rooms/a'))
   t.equal(await clock.runUntil(() => countOpening(app) === 0), 2_000)
@@ -191,7 +192,7 @@ test('following waits 2 s for a broker that is unavailable', async (t, clock) =>
 })
 
 test('following waits 5 s for a broker that responds slowly', async (t, clock) => {
-  const { app, log, url, emit } = await startMemoryNode(t)
+  const { app, log, url, emit } = await startMemoryNode(t, SHORT_DRAIN)
   const [since] = await emit('a', ...countUp(10))
   const { read } = log
   log.read = async (name, after) => {
@@ -206,8 +207,11 @@ test('following waits 5 s for a broker that responds slowly', async (t, clock) =
 test('a node looks for losses in the 10,000 topics that it has used last', async (t) => {
   const log = new ForgetfulLog()
   log.drops = 'message'
-  const node = await startNode(t, log.engine)
-  for (const id of [...countUp(10_000), 0, 10_000]) await node.emit(`${id}`, 1)
+  const node = await startNode(t, log.engine, SHORT_DRAIN)
+  for (const id of [...countUp(10_000), 0, 10_000]) {
+    void node.app.websock.broadcast(room(`${id}`), SAID)
+  }
+  await turns()
   const checked = new Set<string>()
   log.read = async (name, after = '') => {
     checked.add(name)
@@ -224,7 +228,7 @@ test('a node looks for losses in the 10,000 topics that it has used last', async
 test('without appendOnce, a broadcast waits for as long as the log does', async (t, clock) => {
   const log = new ForgetfulLog()
   log.append = () => new Promise((resolve) => { setTimeout(resolve, 20_000, '2') })
-  const node = await startNode(t, log.engine)
+  const node = await startNode(t, log.engine, SHORT_DRAIN)
   const result = node.broadcastOnce(1)
   t.equal(await clock.runUntilSettled(result), 20_000)
   t.type(await result, 'string')
