@@ -47,6 +47,31 @@ void t.test('on NATS, both chats acknowledge only what is published', NATS, asyn
   await nats.thawBroker!()
 })
 
+void t.test('on NATS, a message that a dead link has lost is sent again', NATS, async (t) => {
+  const nats = await natsHarness(t)
+  const createEngine = async (port: number) => natsEngine(await openNats(t, port))
+  const node = await startBusyNode(t, nats.port, addChats, { createEngine })
+  const reader = await enter(t, await startBusyNode(t, nats.port, addChats, { createEngine }))
+  const { websock } = node.app
+  const { broadcast } = websock
+  // The link fails after the chat has found the broker healthy, and then recovers.
+  const failing = t.capture(websock, 'broadcast', (...args: Parameters<typeof broadcast>) => {
+    failing.restore()
+    node.link.cut()
+    return broadcast(...args)
+  })
+  t.equal(await say(await enter(t, node), 'one'), 1013)
+
+  await until(() => websock.engineReady({ timeoutMs: 200 }))
+  const ann = await enter(t, node)
+  t.equal(await say(ann, 'one'), 'acknowledged')
+  t.equal(await say(await enter(t, node), 'one'), 'acknowledged', 'a further retry')
+  t.equal(await say(ann, 'two'), 'acknowledged')
+  const refs = () => reader.received.flatMap((text) => JSON.parse(String(text)).ref ?? [])
+  await until(() => refs().includes('two'))
+  t.strictSame(refs(), ['one', 'two'])
+})
+
 async function addChats (app: App): Promise<void> {
   await app.register(loadPlugin('chat/chat'))
   await app.register(loadPlugin('chat/rooms'), { hasHistory: false })
