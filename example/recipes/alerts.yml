@@ -49,7 +49,8 @@ groups:
         expr: |
           sum without (kind) (
             (
-              (websocket_requests_total unless websocket_requests_total offset 5m)
+              (websocket_requests_total
+                unless last_over_time(websocket_requests_total[1h] offset 5m))
               or increase(websocket_requests_total[5m])
             ) unless (
               websocket_requests_total{status="499"} and on (job, instance, route, kind)
@@ -59,7 +60,6 @@ groups:
           )
 
       # Raise the share if your clients often cancel queries, as a search field does.
-      # A mutation is counted only when its handler ends, so give database calls a timeout.
       - alert: WebsocketCallsFailing
         expr: |
           (sum without (status) (status:websocket_requests:increase5m{status=~"5..|499"}) >= 5)

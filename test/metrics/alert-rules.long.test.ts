@@ -56,6 +56,11 @@ const SCENARIOS: readonly Scenario[] = [
     fires: ['WebsocketCallsFailing', 19]
   },
   {
+    title: 'a failed scrape does not resolve the alert on a node with many earlier calls',
+    series: { [calls(200)]: '9000x9 stale 9000x9', [calls(500)]: '0+10x9 stale 110+10x9' },
+    fires: ['WebsocketCallsFailing', 14]
+  },
+  {
     title: 'failing streams fire',
     series: { ...STREAM, [calls(503)]: '10+10x20' },
     fires: ['WebsocketCallsFailing', 19]
