@@ -95,6 +95,19 @@ test('is false if the broker freezes during the first half of the wait', async (
   t.strictSame(await wait(), UNREADY)
 })
 
+test('is false if the broker has frozen while the node waited for presence', async (t, clock) => {
+  const earlier = await startNode(t, clock)
+  await clock.runUntil(() => earlier.websock.stats().engine?.ready === true)
+  const presenceMs = await clock.runUntil(() => earlier.websock.ready())
+
+  const { websock, broker, wait } = await startNode(t, clock)
+  await clock.runUntil(() => websock.stats().engine?.ready === true)
+  broker.delayOf = () => FOREVER_MS
+  // The only subscription in flight is from the second half of the wait.
+  setTimeout(() => websock.subscribe('lobby', {}), 0.9 * presenceMs)
+  t.equal((await wait(Math.round(1.5 * presenceMs))).isReady, false)
+})
+
 test('is false if the broker has not responded for a room that has closed', async (t, clock) => {
   const { app, websock, broker, wait } = await startReadyNode(t, clock)
   broker.delayOf = (topic) => topic.endsWith('lobby') ? FOREVER_MS : ROUND_TRIP_MS
