@@ -1,4 +1,5 @@
 // An upgrade ends while a hook is still running, and another plugin awaits the route's handler.
+import type { FastifyReply } from 'fastify'
 import type { Test } from 'tap'
 import { connectRaw, handshake } from '../helpers/raw.ts'
 import { startServer } from '../helpers/server.ts'
@@ -72,6 +73,38 @@ for (const [name, scenario] of Object.entries(SCENARIOS)) {
     }
   })
 }
+
+test('an error that the app itself sends after the end still reaches onError', async (t) => {
+  const errors: string[] = []
+  let pending: FastifyReply | undefined
+  const { app, port } = await startServer(t, (app) => {
+    lendToHandlers(app)
+    app.get('/', {
+      onSend (_request, reply, _payload, _done) { pending = reply },
+      async onError (_request, _reply, { message }) { errors.push(message) },
+      websocketHandler: {}
+    })
+  })
+  const client = (await connectRaw(t, port)).write(REQUESTS.WebSocket)
+  await until(() => pending !== undefined)
+  client.socket.resetAndDestroy()
+  await until(() => app.websock.stats().upgradesPending === 0)
+  pending!.send(new Error('deadline'))
+  t.strictSame(errors, ['deadline'])
+})
+
+test('without a wrapper, a timeout does not mark the request as aborted', async (t, clock) => {
+  let pending: FastifyReply | undefined
+  const { port } = await startServer(t, (app) => app.get('/', {
+    onSend (_request, reply, _payload, _done) { pending = reply },
+    websocketHandler: {}
+  }), { websock: { upgradeTimeoutMs: UPGRADE_TIMEOUT_MS } })
+  const client = (await connectRaw(t, port)).write(REQUESTS.WebSocket)
+  await until(() => pending !== undefined)
+  await clock.advance(UPGRADE_TIMEOUT_MS)
+  await client.until(({ status }) => status === 503)
+  t.equal(pending!.request.raw.aborted, false)
+})
 
 /** Returns a function that starts an upgrade, ends it in the slow step, and reports what ran. */
 async function startScenario (
