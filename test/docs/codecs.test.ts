@@ -64,9 +64,25 @@ void t.test("the subprotocol selects the guide's JSON or MessagePack codec", asy
   t.strictSame(decode(await binary.ask(encode({ n: 1 })) as Buffer), { n: 1 })
 })
 
+void t.test("the guide's mixed codec accepts a chunk only in a binary frame", async (t) => {
+  const server = await startUntyped(t, {
+    schema: { websocket: { receive: typed(), send: typed() } },
+    websocketOptions: { codec: readCodec('jsonAndBytes') },
+    websocketHandler: { handleIn: (message, _state, ws) => ws.push(message.bytes ?? message) }
+  })
+  const client = await connect(t, server.url('/'))
+  t.equal(await client.ask({ event: 'reading' }), '{"event":"reading"}')
+  t.strictSame(await client.ask(Buffer.from([1, 2])), Buffer.from([1, 2]))
+  client.send({ event: 'chunk', bytes: 'text' })
+  await t.rejects(client.next(), /closed 1007/)
+})
+
 const POISONED = '{"__proto__":{"isAdmin":true}}'
 const POISONED_FRAMES = {
-  jsonCodec: POISONED, jsonLines: POISONED, msgpack: encode(JSON.parse(POISONED))
+  jsonAndBytes: POISONED,
+  jsonCodec: POISONED,
+  jsonLines: POISONED,
+  msgpack: encode(JSON.parse(POISONED))
 }
 
 for (const [name, frame] of Object.entries(POISONED_FRAMES)) {
