@@ -8,7 +8,7 @@ import { connect, type Client } from '../helpers/client.ts'
 import { natsHarness, openNats } from '../helpers/engines.ts'
 import { connectAdmin } from '../helpers/redis-clients.ts'
 import type { App } from '../helpers/server.ts'
-import { until } from '../helpers/until.ts'
+import { gate, turns, until } from '../helpers/until.ts'
 import { apiOf, loadPlugin, openClient } from './helpers.ts'
 
 const REDIS = { skip: skipWithout('redis-server') }
@@ -54,6 +54,8 @@ void t.test('on NATS, a message that a dead link has lost is sent again', NATS, 
   const reader = await enter(t, await startBusyNode(t, nats.port, addChats, { createEngine }))
   const { websock } = node.app
   const { broadcast } = websock
+  // A stall of the test must not make the node look idle.
+  t.capture(websock, 'ready', () => false)
   // The link fails after the chat has found the broker healthy, and then recovers.
   const failing = t.capture(websock, 'broadcast', (...args: Parameters<typeof broadcast>) => {
     failing.restore()
@@ -70,6 +72,23 @@ void t.test('on NATS, a message that a dead link has lost is sent again', NATS, 
   const refs = () => reader.received.flatMap((text) => JSON.parse(String(text)).ref ?? [])
   await until(() => refs().includes('two'))
   t.strictSame(refs(), ['one', 'two'])
+})
+
+void t.test('a retry that overlaps a failing attempt is not acknowledged', async (t) => {
+  const { broadcastAndConfirm } = require('../../example/dist/chat/broker.js')
+  const outage = gate()
+  const websock = { engineReady: async () => true, ready: () => false, lostPublications: 0 }
+  const first = broadcastAndConfirm(websock, ['ann', 'overlap'], async () => {
+    websock.lostPublications++
+    websock.engineReady = () => outage.opened.then(() => true)
+    return ''
+  })
+  await turns()
+  websock.engineReady = async () => true
+  const retry = broadcastAndConfirm(websock, ['ann', 'overlap'], async () => '')
+  await turns()
+  outage.open()
+  t.strictSame(await Promise.all([first, retry]), [false, false])
 })
 
 async function addChats (app: App): Promise<void> {
