@@ -31,32 +31,39 @@ async function isKnown (log: Required<EngineLog>, number: number, keep = DAY): P
   return added?.isNew === false
 }
 
-/** Rewrites the index as if its marks had been added three minutes earlier. */
-async function ageIndex (admin: RedisAdmin): Promise<void> {
+/** Rewrites the index as if its marks had been added earlier. */
+async function ageIndex (admin: RedisAdmin, ms: number): Promise<void> {
   await admin.ask('EVAL', `
     local entries = redis.call('XRANGE', KEYS[1], '-', '+')
     redis.call('DEL', KEYS[1])
     for _, entry in ipairs(entries) do
-      entry[2][4] = string.format('%.0f', entry[2][4] - 180e6)
+      entry[2][4] = string.format('%.0f', entry[2][4] - ${ms * 1000})
       redis.call('XADD', KEYS[1], entry[1], unpack(entry[2]))
     end`, '1', INDEX_KEY)
 }
 
-void t.test('a recent id is remembered however many follow it', { skip }, async (t) => {
-  const { log } = await startRedisLog(t)
-  await appendMany(log, 0, 6_000)
+void t.test('an id is remembered for two minutes, however many follow it', { skip }, async (t) => {
+  const { log, admin } = await startRedisLog(t)
+  await appendMany(log, 0, 5_900)
+  await ageIndex(admin, 90_000)
+  await appendMany(log, 5_900, 100)
+  t.equal(await admin.ask('XLEN', INDEX_KEY), 6_000)
   t.ok(await isKnown(log, 0))
 })
 
-void t.test('after two minutes, only the newest 1,000 ids are stored', { skip }, async (t) => {
-  const { log, admin } = await startRedisLog(t)
-  await appendMany(log, 0, 1_200)
-  await ageIndex(admin)
-  await appendMany(log, 1_200, 100)
-  await admin.until(() => admin.ask<number>('EXISTS', markKeyOf(299)), (count) => count === 0)
-  t.equal(await admin.ask('EXISTS', markKeyOf(300)), 1)
-  t.equal(await admin.ask('XLEN', INDEX_KEY), 1_000)
-})
+for (const [messages, stored] of [[10, 1_000], [1_100, 1_100]] as const) {
+  const title = `after two minutes, a keep.messages of ${messages} leaves the newest ${stored} ids`
+  void t.test(title, { skip }, async (t) => {
+    const { log, admin } = await startRedisLog(t)
+    const keep = { ...DAY, messages }
+    await appendMany(log, 0, stored + 200, keep)
+    await ageIndex(admin, 121_000)
+    await appendMany(log, stored + 200, 100, keep)
+    await admin.until(() => admin.ask<number>('EXISTS', markKeyOf(299)), (count) => count === 0)
+    t.equal(await admin.ask('EXISTS', markKeyOf(300)), 1)
+    t.equal(await admin.ask('XLEN', INDEX_KEY), stored)
+  })
+}
 
 void t.test('a topic stores at most 1,000,000 ids, even recent ones', { skip }, async (t) => {
   const { log, admin } = await startRedisLog(t)
