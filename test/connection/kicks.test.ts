@@ -4,7 +4,7 @@ import { connect } from '../helpers/client.ts'
 import { openRaw, text, wireUntilClose } from '../helpers/raw.ts'
 import { startRoute } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
-import { procedure, start, type RouteSpec } from '../procedures/server.ts'
+import { aborted, procedure, start, type RouteSpec } from '../procedures/server.ts'
 
 const kick = (ws: any): void => { ws.server.websock.ref(ws.id).close(4401, 'kicked') }
 
@@ -56,6 +56,26 @@ void t.test('ref.close stops the concurrent calls that wait for a slot', async (
   })
   t.equal(writes, 0)
   t.equal(unhandled, 3)
+})
+
+void t.test("a guard's ws.stop also stops the calls that wait for a slot", async (t) => {
+  let writes = 0
+  let guards = 0
+  const write = procedure.mutation({
+    concurrent: true,
+    async handler (_input, { signal }) {
+      writes++
+      await aborted(signal)
+    }
+  })
+  await callAll(t, { write }, ['write', 'write', 'write'], {
+    options: { maxConcurrentCalls: 1 },
+    handler: {
+      guard: (_message: unknown, _state: unknown, ws: any) =>
+        ++guards === 3 ? ws.stop('normal', 4401) : undefined
+    }
+  })
+  t.equal(writes, 1)
 })
 
 void t.test('ref.close stops a call whose input is being validated', async (t) => {

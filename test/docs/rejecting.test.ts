@@ -102,6 +102,7 @@ const INITS: Record<string, readonly [check: Check, accepts: boolean]> = {
   'does not return its ws.stop': [(ws) => { ws.stop('normal', REJECTED) }, true],
   'returns because the client has left': [({ signal }) => untilAborted(signal), true],
   'catches the error of ws.ask': [(ws) => ws.ask({ event: 'token' }).catch(() => {}), true],
+  'throws after the client has left': [({ signal }) => untilAborted(signal).then(fail), false],
   'returns ws.stop because the client has left': [
     (ws) => untilAborted(ws.signal).then(() => ws.stop('normal', REJECTED)), false
   ]
