@@ -7,6 +7,7 @@ const handleIn = (): void => {}
 
 async function warningsOf (t: Test, route: object): Promise<string[]> {
   const { logs } = await startServer(t, (app) => app.get('/', route as never))
+  for (const { level } of logs) t.equal(level, 40)
   return logs.map(({ msg }) => msg)
 }
 

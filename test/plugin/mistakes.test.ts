@@ -1,20 +1,27 @@
 import fastifyWebsocket from '@fastify/websocket'
 import fp from 'fastify-plugin'
-import t from 'tap'
+import t, { type Test } from 'tap'
 import websock from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { connect } from '../helpers/client.ts'
-import { buildApp, echo, startRoute, type Teardown } from '../helpers/server.ts'
+import { buildApp, echo, startRoute } from '../helpers/server.ts'
 
 /** Declares a WebSocket route with further route options, and returns the warnings. */
-async function warningsFor (t: Teardown, options: object, neighbour?: string): Promise<string[]> {
+async function warningsFor (t: Test, options: object, neighbour?: string): Promise<string[]> {
   const { app, logs } = buildApp(t)
   if (neighbour !== undefined) await app.register(fp(async () => {}, { name: neighbour }))
   await app.register(websock)
   app.get('/', { ...options, websocketHandler: echo })
   await app.ready()
+  for (const { level } of logs) t.equal(level, 40)
   return logs.map(({ msg }) => msg)
 }
+
+void t.test('a message schema outside schema.websocket logs where it belongs', async (t) => {
+  t.strictSame(await warningsFor(t, { schema: { receive: { type: 'object' } } }), [
+    'GET:/: `schema.receive` has no effect. Write `schema: { websocket: { receive } }`'
+  ])
+})
 
 void t.test('an option beside websocketHandler logs where it belongs', async (t) => {
   t.strictSame(await warningsFor(t, { maxMessageBytes: 100, maxConnections: 5 }), [

@@ -2,6 +2,7 @@ import { runInNewContext } from 'node:vm'
 import t from 'tap'
 import { Type } from 'typebox'
 import { z } from 'zod'
+import { startRoute } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 import { outcomeOf, serve, type Library } from './libraries.ts'
 import { procedure } from './server.ts'
@@ -18,7 +19,15 @@ void t.test('the first call of a plain function warns that it is no procedure', 
   peer.call('greet', 2)
   await received(3)
   t.equal(logs.length, 1)
+  t.equal(logs[0]?.level, 40)
   t.match(logs[0]?.msg, /`websocketHandler.procedures` has none.*procedure\.query/)
+})
+
+void t.test('a `procedures` getter that throws is logged as a warning', async (t) => {
+  const handler = { handleIn () {}, get procedures (): never { throw new Error('not yet') } }
+  const { logs } = await startRoute(t, handler)
+  t.equal(logs.length, 1)
+  t.match(logs[0], { level: 40, msg: /procedures` cannot be read/, err: { message: 'not yet' } })
 })
 
 void t.test('a forgotten z.object or Type.Object is named as the cause', async (t) => {

@@ -171,6 +171,23 @@ test('an invalid call logs ten paths, of at most 200 characters', async (t) => {
   )
 })
 
+test('a warning about a result names 200 characters of the path', async (t) => {
+  const get = procedure.query({ handler: () => ({ [LONG_KEY]: Promise.resolve(SECRET) }) })
+  const server = await startProcedures(t, { get })
+  await server.peer.ask('get')
+  const field = `output/${LONG_KEY}`.slice(0, 200)
+  assertLogged(t, server, `\`${field}\``, { level: WARN, field })
+})
+
+test('a string that is no address is logged once, without its value', async (t, clock) => {
+  const server = await startServer(t, () => {})
+  for (const ms of [0, DAY]) {
+    await clock.stall(ms)
+    server.app.websock.ref(SECRET)
+  }
+  assertLogged(t, server, '`app.websock.ref` got a string', { level: WARN })
+})
+
 test('calls that fail after their end are logged once a minute', async (t) => {
   const late = procedure.query({
     async handler (_input, { signal }) {

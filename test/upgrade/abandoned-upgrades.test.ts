@@ -67,7 +67,7 @@ for (const [name, scenario] of Object.entries(SCENARIOS)) {
   if (scenario.slow === 'errorHandler') continue
   test(`the error of a wrapper is logged if the upgrade ends during ${name}`, async (t, clock) => {
     const abandon = await startScenario(t, clock, scenario, () => { throw new Error('no commit') })
-    const logs = ['a route failed after its upgrade had ended: no commit']
+    const logs = ['50 a route failed after its upgrade had ended: no commit']
     for (const request of Object.values(REQUESTS)) {
       t.strictSame(await abandon(request, 'disconnect'), { steps: scenario.steps, inUse: 0, logs })
     }
@@ -169,7 +169,7 @@ async function startScenario (
     return {
       steps: steps.splice(0),
       inUse: inUseDuringStep + inUse(),
-      logs: logs.splice(0).map(({ msg, err }) => `${msg}: ${err?.message}`)
+      logs: logs.splice(0).map(({ level, msg, err }) => `${level} ${msg}: ${err?.message}`)
     }
   }
 }
