@@ -45,6 +45,8 @@ function findMessagesAfter (version) {
 
 /** Makes each logger that Fastify creates drop the entries whose message matches a pattern. */
 function hideLogEntries (patterns) {
+  // The hook shows in stack traces, which a released test may inspect.
+  if (patterns.length === 0) return
   const isHidden = (text) => patterns.some((pattern) => pattern.test(text))
   function logMethod (args, write) {
     if (!args.some((arg) => typeof arg === 'string' && isHidden(arg))) write.apply(this, args)
