@@ -12,6 +12,7 @@ import { findFreePort } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { connect, type Client } from '../helpers/client.ts'
 import { buildApp, startServer } from '../helpers/server.ts'
+import { isRefused } from '../helpers/tcp.ts'
 import { gate, until } from '../helpers/until.ts'
 import { readPage, ROOT } from './pages.ts'
 
@@ -129,8 +130,9 @@ async function startProxy (
   const folder = await mkdtemp(join(tmpdir(), 'websock-proxy-'))
   const port = await findFreePort()
   const [, config = ''] = new RegExp(`\`\`\`(?:text )?${name}\n([^]*?)\`\`\``).exec(page) ?? []
-  const ported = config.replace('8080', `${port}`)
-    .replace('3000', `${ports[0]}`).replace('3001', `${ports[1]}`)
+  const actualPorts: Record<string, number> = { 8080: port, 3000: ports[0], 3001: ports[1] }
+  // In one pass, because an actual port such as 30005 can contain one of the page.
+  const ported = config.replace(/8080|3000|3001/g, (documented) => `${actualPorts[documented]}`)
   const file = join(folder, 'proxy.conf')
   await writeFile(file, wrap(ported, folder))
   const child = spawn(name, args(file), { stdio: ['ignore', 'inherit', 'inherit'] })
@@ -140,8 +142,10 @@ async function startProxy (
     await exited
     await rm(folder, { recursive: true, force: true })
   })
-  // It refuses connections until it listens.
-  await until(() => fetch(`http://127.0.0.1:${port}`).then(() => true, () => false))
+  await until(async () => {
+    if (child.exitCode !== null) throw new Error(`${name} did not start with:\n${ported}`)
+    return !await isRefused(port)
+  }, `${name} listens on port ${port}`)
   return port
 }
 
