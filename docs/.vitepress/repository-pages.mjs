@@ -1,4 +1,5 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { extname } from 'node:path'
 
 // The manual links to pages outside of docs/, which VitePress does not read. So they are copied to
 // docs/repository/ while the site is built.
@@ -6,9 +7,13 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'nod
 const ROOT = new URL('../../', import.meta.url)
 const COPIES = new URL('../repository/', import.meta.url)
 const RECIPES = 'example/recipes/'
+const NOT_SEARCHED = '---\nsearch: false\n---\n\n'
+const SOURCE_FILE = /\.(ts|yml)$/
+const SOURCE_LINK = /\]\((\/repository\/[^)]+\.(?:ts|yml))\)/g
 
 export function copyRepositoryPages () {
-  const recipes = readdirSync(new URL(RECIPES, ROOT))
+  const names = readdirSync(new URL(RECIPES, ROOT))
+  const recipes = names
     .filter((name) => name.endsWith('.md') && name !== 'README.md')
     .map((name) => RECIPES + name)
   mkdirSync(new URL(RECIPES, COPIES), { recursive: true })
@@ -17,8 +22,12 @@ export function copyRepositoryPages () {
       .replace(/\]\((\.\.\/)*docs\//g, '](/')
       .replace(/^The code is in \[(.+\.ts)\]\(.+\)\.$/gm, (_line, name) => showRecipe(name))
     // The changelog describes earlier versions, which would mislead a search.
-    const frontmatter = page === 'CHANGELOG.md' ? '---\nsearch: false\n---\n\n' : ''
+    const frontmatter = page === 'CHANGELOG.md' ? NOT_SEARCHED : ''
     writeFileSync(new URL(page, COPIES), frontmatter + text)
+  }
+  for (const name of names.filter((name) => SOURCE_FILE.test(name))) {
+    const text = `${NOT_SEARCHED}# ${name}\n\n${showRecipe(name)}\n`
+    writeFileSync(new URL(pageOfSource(RECIPES + name), COPIES), text)
   }
 }
 
@@ -32,12 +41,19 @@ export function linkRepositoryPages (markdown) {
     state.src = state.src
       .replaceAll('](../../', '](/repository/')
       .replaceAll(`](../${RECIPES}`, `](/repository/${RECIPES}`)
+      .replace(SOURCE_LINK, (_link, path) => `](${pageOfSource(path)})`)
   })
+}
+
+/** The name has no second extension, because VitePress would take the link for a download. */
+function pageOfSource (path) {
+  return path.replace(SOURCE_FILE, '-$1.md')
 }
 
 /** The site has no source files, so it shows the code that a recipe links to. */
 function showRecipe (name) {
-  return `This is \`${RECIPES}${name}\`:\n\n\`\`\`ts\n${read(RECIPES + name)}\`\`\``
+  const language = extname(name).slice(1)
+  return `This is \`${RECIPES}${name}\`:\n\n\`\`\`${language}\n${read(RECIPES + name)}\`\`\``
 }
 
 function read (path) {
