@@ -131,7 +131,7 @@ async function startProxy (
   const port = await findFreePort()
   const [, config = ''] = new RegExp(`\`\`\`(?:text )?${name}\n([^]*?)\`\`\``).exec(page) ?? []
   const actualPorts: Record<string, number> = { 8080: port, 3000: ports[0], 3001: ports[1] }
-  // In one pass, because an actual port such as 30005 can contain one of the page.
+  // In one pass, because an actual port such as 30005 can contain a documented one.
   const ported = config.replace(/8080|3000|3001/g, (documented) => `${actualPorts[documented]}`)
   const file = join(folder, 'proxy.conf')
   await writeFile(file, wrap(ported, folder))
