@@ -65,27 +65,52 @@ void t.test('on NATS, a message that a dead link has lost is sent again', NATS, 
   t.equal(await say(await enter(t, node), 'one'), 1013)
 
   await until(() => websock.engineReady({ timeoutMs: 200 }))
+  t.equal(await say(await enter(t, node, 'other'), 'one'), 'acknowledged', 'not a retry')
   const ann = await enter(t, node)
   t.equal(await say(ann, 'one'), 'acknowledged')
   t.equal(await say(await enter(t, node), 'one'), 'acknowledged', 'a further retry')
   t.equal(await say(ann, 'two'), 'acknowledged')
-  const refs = () => reader.received.flatMap((text) => JSON.parse(String(text)).ref ?? [])
-  await until(() => refs().includes('two'))
-  t.strictSame(refs(), ['one', 'two'])
+  await until(() => refsOf(reader).includes('two'))
+  t.strictSame(refsOf(reader), ['one', 'two'])
+})
+
+void t.test('on NATS, messages with the same ref reach different rooms', NATS, async (t) => {
+  const nats = await natsHarness(t)
+  const createEngine = async (port: number) => natsEngine(await openNats(t, port))
+  const node = await startBusyNode(t, nats.port, addChats, { createEngine })
+  const [inLobby, inOther] = [await enter(t, node), await enter(t, node, 'other')]
+  const check = gate()
+  t.capture(node.app.websock, 'ready', () => false)
+  // The second wait is the check after the first broadcast.
+  let waits = 0
+  t.capture(node.app.websock, 'engineReady', async () => {
+    if (++waits === 2) await check.opened
+    return true
+  })
+  const first = say(inLobby, 'shared')
+  await until(() => waits === 2)
+  const second = say(inOther, 'shared')
+  await until(() => waits > 2)
+  check.open()
+  t.strictSame(await Promise.all([first, second]), ['acknowledged', 'acknowledged'])
+
+  await say(inOther, 'last')
+  await until(() => refsOf(inOther).includes('last'))
+  t.strictSame(refsOf(inOther), ['shared', 'last'])
 })
 
 void t.test('a retry that overlaps a failing attempt is not acknowledged', async (t) => {
   const { broadcastAndConfirm } = require('../../example/dist/chat/broker.js')
   const outage = gate()
   const websock = { engineReady: async () => true, ready: () => false, lostPublications: 0 }
-  const first = broadcastAndConfirm(websock, ['ann', 'overlap'], async () => {
+  const first = broadcastAndConfirm(websock, 'lobby', ['ann', 'overlap'], async () => {
     websock.lostPublications++
     websock.engineReady = () => outage.opened.then(() => true)
     return ''
   })
   await turns()
   websock.engineReady = async () => true
-  const retry = broadcastAndConfirm(websock, ['ann', 'overlap'], async () => '')
+  const retry = broadcastAndConfirm(websock, 'lobby', ['ann', 'overlap'], async () => '')
   await turns()
   outage.open()
   t.strictSame(await Promise.all([first, retry]), [false, false])
@@ -96,10 +121,16 @@ async function addChats (app: App): Promise<void> {
   await app.register(loadPlugin('chat/rooms'), { hasHistory: false })
 }
 
-async function enter (t: Test, node: BusyNode): Promise<Client> {
-  const client = await connect(t, node.url('/ws/chat/lobby?nick=ann'))
+async function enter (t: Test, node: BusyNode, room = 'lobby'): Promise<Client> {
+  const client = await connect(t, node.url(`/ws/chat/${room}?nick=ann`))
   await client.next()
   return client
+}
+
+/** The refs of the chat messages that a client has received. */
+function refsOf (client: Client): string[] {
+  const messages = client.received.map((text) => JSON.parse(String(text)))
+  return messages.filter(({ event }) => event === 'said').map(({ ref }) => ref)
 }
 
 /** Resolves with the close code if the message is not acknowledged. */
