@@ -1,7 +1,7 @@
 import { reachableFrom } from './bundle.ts'
 import type { MessageCompilers, ValidateFunction } from './compilers.ts'
 import { isRefined } from './refinements.ts'
-import { forEachChild, type SchemaObject } from './subschemas.ts'
+import { someSubschema, type SchemaObject } from './subschemas.ts'
 
 /** The end of a warning whose subject is a schema. */
 export const IGNORED_REFINEMENT = 'has a `Type.Refine` that checks nothing, because Ajv ignores ' +
@@ -41,12 +41,6 @@ function isCompiledByAjv (
 /** A refinement in a definition that nothing refers to does not count. */
 function usesRefinement (root: SchemaObject, compilers: MessageCompilers): boolean {
   // Most schemas have none, and resolving their references would delay startup.
-  if (!containsRefinement(root)) return false
+  if (!someSubschema(root, isRefined)) return false
   return reachableFrom([compilers.locate(root)]).some(({ schema }) => isRefined(schema))
-}
-
-function containsRefinement (schema: SchemaObject): boolean {
-  let isFound = isRefined(schema)
-  forEachChild(schema, (child) => { isFound ||= containsRefinement(child) })
-  return isFound
 }
