@@ -177,3 +177,21 @@ void t.test('a client polls if a strategy under another key reads the query', as
   t.equal((await connection.via(http('/ws')).send(0, Buffer.alloc(0))).status, 200)
   t.equal((await post(http('/ws?tenant=b'), 'open ')).status, 404)
 })
+
+void t.test('a plugin that edits route options after the start hides no route', async (t) => {
+  const routes: object[] = []
+  const { port } = await start(t, (app) => {
+    app.addHook('onRoute', (route) => { routes.push(route) })
+    app.get('/ours', ours)
+    app.get('/raw', { websocket: true }, () => {})
+    app.route({ method: 'GET', url: '/both', handler: page, wsHandler () {} })
+  })
+  for (const route of routes) {
+    for (const key of ['websocketHandler', 'websocket', 'wsHandler']) {
+      Reflect.deleteProperty(route, key)
+    }
+  }
+  for (const path of ['/ours', '/raw', '/both']) {
+    t.equal(await upgradeStatus(t, port, path), 101, path)
+  }
+})
