@@ -1,7 +1,7 @@
 import type { MessageCompilers } from './compilers.ts'
 import { dereference, enter, type Located } from './references.ts'
 import { isRefined, skippedRefinementsOf, withRefinements } from './refinements.ts'
-import { alternativesOf, toObject, type SchemaObject } from './subschemas.ts'
+import { alternativesOf, isLibrarySchema, toObject, type SchemaObject } from './subschemas.ts'
 import { checksOf, isZodSchema } from './zod.ts'
 
 type Fields = Readonly<Record<string, unknown>>
@@ -16,7 +16,7 @@ const ANNOTATIONS = new Set([
  * describe objects. It reads the schema, and runs none of the app's functions.
  */
 export function hasOpenMember (schema: object, compilers: MessageCompilers): boolean {
-  if (!compilers.isJsonSchema(schema)) return libraryMembersOf(schema).some(isOpenLibrarySchema)
+  if (isLibrarySchema(schema)) return libraryMembersOf(schema).some(isOpenLibrarySchema)
 
   const members = jsonMembersOf(compilers.locate(schema))
   if (members.length < 2) return false

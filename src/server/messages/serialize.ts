@@ -4,6 +4,7 @@ import { watchConstants } from './constants.ts'
 import type { Literal } from './discriminator.ts'
 import { guardSecondParse } from './second-parse.ts'
 import { buildCheckSendable } from './sendable.ts'
+import { isLibrarySchema } from './subschemas.ts'
 
 type Serialize = (message: unknown) => string
 
@@ -30,7 +31,7 @@ export function buildSerialize (schema: object, compilers: MessageCompilers): Se
       }
       const isMember = source.schema !== schema
       if (isMember) return enforceMinItems(part, checkedSerialize)
-      return compilers.onOverwrite !== undefined && compilers.isJsonSchema(part)
+      return compilers.onOverwrite !== undefined && !isLibrarySchema(part)
         ? watchConstants(checkedSerialize, source, compilers.onOverwrite)
         : checkedSerialize
     },

@@ -30,6 +30,7 @@ export function buildStrip (
   return (message) => {
     const stripped = check(message)
     if (stripped instanceof Mismatch) throw stripped.toError()
+    if (stripped === message) compilers.onUncopied?.(message)
     return stripped
   }
 }

@@ -76,7 +76,8 @@ export function buildFindUndeclared (
   }
 }
 
-function exportJsonSchema (schema: StandardSchema): object | undefined {
+/** Returns undefined for a library that does not implement Standard JSON Schema. */
+export function exportJsonSchema (schema: StandardSchema): object | undefined {
   // For what JSON Schema cannot express, such as a predicate, ArkType would throw.
   const libraryOptions = { fallback: ({ base }: { base: object }) => base }
   try {

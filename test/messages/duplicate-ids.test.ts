@@ -1,0 +1,122 @@
+import { TypeBoxValidatorCompiler } from '@fastify/type-provider-typebox'
+import S from 'fluent-json-schema'
+import t, { type Test } from 'tap'
+import { Type, type TSchema } from 'typebox'
+import { createCaller } from '../../src/index.ts'
+import { connect } from '../helpers/client.ts'
+import { startServer, type LogLine } from '../helpers/server.ts'
+import { procedure } from '../procedures/server.ts'
+
+type Case = [route: object, ...shared: object[]]
+
+const Tree = (value: TSchema, options = {}) => Type.Cyclic({
+  Person: Type.Object({ value, children: Type.Array(Type.Ref('Person')) }, options)
+}, 'Person')
+const Person = { $id: 'Person', type: 'object', properties: { name: { type: 'string' } } }
+const Me = { ...Person, properties: { ...Person.properties, title: { type: 'string' } } }
+const FluentPerson = S.object().id('Person').prop('name', S.string())
+const reference = { $ref: 'Person#' }
+
+const union = (...values: object[]) => ({
+  anyOf: values.map((value, i) =>
+    ({ type: 'object', required: ['event'], properties: { event: { const: `e${i}` }, value } }))
+})
+const Trees = union(Tree(Type.String()), Tree(Type.Number()))
+
+const messages = (websocket: object) => ({
+  schema: { websocket },
+  websocketHandler: { handleIn: (message: unknown, _state: unknown, ws: any) => ws.push(message) }
+})
+const join = (schemas: object) =>
+  ({ websocketHandler: { procedures: { room: procedure.join({ ...schemas, handler () {} }) } } })
+
+function start (t: Test, [route, ...shared]: Case) {
+  return startServer(t, (app) => {
+    for (const schema of shared) app.addSchema(schema)
+    app.get('/first', route as never)
+    app.get('/second', route as never)
+  })
+}
+
+const idsOf = (logs: readonly LogLine[]) => logs.map(({ id }) => id)
+
+const AMBIGUOUS: Record<string, Case> = {
+  receive: [messages({ receive: Trees })],
+  send: [messages({ send: Trees })],
+  info: [messages({ info: Trees })],
+  answer: [messages({ answer: Trees })],
+  'receive and send': [messages({ receive: Trees, send: { ...Trees } })],
+  input: [{ ...join({ input: Trees }), validatorCompiler: TypeBoxValidatorCompiler }],
+  output: [join({ output: union(Me, reference) }), Person],
+  message: [join({ message: union(Me, reference) }), Person],
+  errors: [join({ errors: { TAKEN: union(Me, reference) } }), Person],
+  'a spread beside a reference': [messages({ send: union(Me, reference) }), Person],
+  'a spread as the whole schema': [join({ input: Me }), Person],
+  'an extended builder':
+    [join({ input: S.object().prop('age', S.integer()).extend(FluentPerson) }), FluentPerson],
+  'two shared schemas that contain them': [
+    messages({ receive: { $ref: 'Names#' } }),
+    Type.Object({ tree: Tree(Type.String()) }, { $id: 'Names' }),
+    Type.Object({ tree: Tree(Type.Number()) }, { $id: 'Sizes' })
+  ],
+  'a local name beside a reference to a shared schema':
+    [messages({ receive: union(Tree(Type.String()), reference) }), Person]
+}
+
+for (const [name, given] of Object.entries(AMBIGUOUS)) {
+  void t.test(`warns once of two schemas with one id: ${name}`, async (t) => {
+    const { logs } = await start(t, given)
+    t.strictSame(idsOf(logs), ['Person'])
+    t.match(logs[0], { level: 40, route: '/first', msg: /\/first.*"Person" its own id/ })
+  })
+}
+
+const Module = Type.Module({
+  Person: Type.Object({ team: Type.Optional(Type.Ref('Team')) }),
+  Team: Type.Object({ members: Type.Array(Type.Ref('Person')) })
+})
+const { properties, ...keywords } = Person
+const UNAMBIGUOUS: Record<string, Case> = {
+  'equal copies': [messages({ receive: union(Tree(Type.String()), Tree(Type.String())) })],
+  'a module': [messages({ receive: union(Module.Person, Type.Optional(Module.Team)) })],
+  'other annotations': [messages({
+    receive: union(Tree(Type.String()), Tree(Type.String({ title: 'a' }), { description: 'b' }))
+  })],
+  'another order of keywords': [join({ input: { properties, ...keywords } }), Person],
+  'the shared schema itself': [join({ input: Person }), Person],
+  'the shared builder itself': [join({ input: FluentPerson }), FluentPerson],
+  'a shared schema beside its reference': [messages({ send: union(Person, reference) }), Person],
+  'a local name': [messages({ receive: union(Tree(Type.String()), {}) }), Person],
+  'an id without a reference': [messages({ send: union(Me, Person) })]
+}
+
+for (const [name, given] of Object.entries(UNAMBIGUOUS)) {
+  void t.test(`does not warn of ${name}`, async (t) => {
+    t.strictSame((await start(t, given)).logs, [])
+  })
+}
+
+void t.test('names each ambiguous id', async (t) => {
+  const send = union(Me, reference, { ...Me, $id: 'Guest' }, { $ref: 'Guest#' })
+  const { logs } = await start(t, [messages({ send }), Person, { ...Person, $id: 'Guest' }])
+  t.strictSame(idsOf(logs), ['Person', 'Guest'])
+})
+
+void t.test('createCaller warns of a procedure that no route has', async (t) => {
+  const declare = () => procedure.query({ input: { ...Me }, handler () {} })
+  const mounted = declare()
+  const { app, logs } = await start(t, [{ websocketHandler: { procedures: { mounted } } }, Person])
+  const caller: any = createCaller({ mounted, direct: declare() }, { server: app })
+  for (const path of ['mounted', 'direct', 'direct']) await caller[path]({})
+  t.strictSame(logs.map((line) => line.route ?? line['procedure']), ['/first', 'direct'])
+})
+
+void t.test('with an id of its own, each schema strips its own fields', async (t) => {
+  const send = union({ ...Me, $id: 'Me' }, reference)
+  const { url, logs } = await start(t, [messages({ receive: {}, send }), Person])
+  const client = await connect(t, url('/first'))
+  const value = { name: 'Ann', title: 'Dr' }
+  t.strictSame((await client.askJson<any>({ event: 'e0', value })).value, value)
+  t.strictSame((await client.askJson<any>({ event: 'e1', value })).value, { name: 'Ann' })
+  t.strictSame(logs, [])
+})
