@@ -2,10 +2,11 @@
 
 const { parseArgs } = require('node:util')
 
-const USAGE = `npm run bench -- [workload …] [--short | --quick] [--json] [--against CHECKOUT]
+const USAGE = `npm run bench -- [workload …] [options]
 
 --short             fewer launches and shorter slices: a third of the time, with more noise
 --quick             a smoke test with fewer connections, whose figures are not meaningful
+--launches N        repeat each table N times with new processes, instead of as the mode says
 --json              print one JSON document (npm run --silent bench -- --json)
 --against CHECKOUT  compare this checkout with another built checkout, instead of other libraries
 
@@ -77,6 +78,7 @@ function resolveOptions (parameters, workloads) {
       options: {
         short: { type: 'boolean' },
         quick: { type: 'boolean' },
+        launches: { type: 'string' },
         json: { type: 'boolean' },
         against: { type: 'string' }
       }
@@ -96,7 +98,7 @@ function resolveOptions (parameters, workloads) {
         : workloads.filter((workload) =>
           positionals.some((name) => wanted(name).includes(workload))
         ),
-    mode: { ...selectMode(values), against: values.against },
+    mode: { ...withLaunches(selectMode(values), values.launches), against: values.against },
     json: values.json ?? false
   }
 }
@@ -104,6 +106,13 @@ function resolveOptions (parameters, workloads) {
 function selectMode ({ quick, short }) {
   if (quick) return QUICK
   return short ? SHORT : FULL
+}
+
+function withLaunches (mode, given) {
+  if (given === undefined) return mode
+  if (!/^[1-9]\d*$/.test(given)) throw new Error(`--launches must be a positive integer: ${given}`)
+  const launches = Number(given)
+  return { ...mode, launches, app: { ...mode.app, launches } }
 }
 
 module.exports = { resolveOptions }
