@@ -43,6 +43,12 @@ module.exports = {
         'the message of 0.2.0 listed sentinels of `redis` 5 as supported, which 0.3.0 corrected'
     }
   },
+  'test/host/patched-objects.test.ts': {
+    'warns if Mercurius has a `verifyClient`, which it would ignore': {
+      releases: ['1.0.3'],
+      reason: 'the check was skipped, so any client could subscribe; it now runs, without a warning'
+    }
+  },
   'test/messages/unions.test.ts': {
     'a message nested 100,000 levels deep ends only its own connection': {
       releases: ['0.2.0', '0.3.0', '0.4.0'],
