@@ -1,11 +1,14 @@
 import { TypeBoxValidatorCompiler } from '@fastify/type-provider-typebox'
 import { type } from 'arktype'
 import { transformSync } from 'esbuild'
+import * as zodProvider from 'fastify-type-provider-zod'
 import t, { type Test } from 'tap'
 import { Type } from 'typebox'
 import * as v from 'valibot'
+import { WebSocket } from 'ws'
 import { z } from 'zod'
-import { connect } from '../helpers/client.ts'
+import { connect as connectClient, createApi } from '../../src/client/index.ts'
+import { connect, refused } from '../helpers/client.ts'
 import { addUntyped, startServer, startUntyped } from '../helpers/server.ts'
 import { gate } from '../helpers/until.ts'
 import { outcomeOf, serve } from '../procedures/libraries.ts'
@@ -210,6 +213,50 @@ void t.test("a route's TypeBoxValidatorCompiler refines, and fills in no default
   client.send('"a.key"')
   t.equal((await client.closed).code, 1008)
   t.strictSame(logs, [])
+})
+
+void t.test('with TypeBoxValidatorCompiler, a query default needs an optional field', async (t) => {
+  const everyMs = Type.Integer({ default: 1000 })
+  const { url } = await startServer(t, (app) => {
+    app.setValidatorCompiler(TypeBoxValidatorCompiler)
+    app.get('/required', {
+      schema: { querystring: Type.Object({ everyMs }) },
+      websocketHandler: { init () {} }
+    })
+    app.get('/optional', {
+      schema: { querystring: Type.Object({ everyMs: Type.Optional(everyMs) }) },
+      websocketHandler: { init: ({ query }, ws) => ws.push(JSON.stringify(query.everyMs ?? 1000)) }
+    })
+  })
+  t.equal((await refused(url('/required'))).status, 400)
+  t.equal(await (await connect(t, url('/optional'))).nextJson(), 1000)
+  t.equal(await (await connect(t, url('/optional?everyMs=500'))).nextJson(), 500)
+})
+
+void t.test('a `z.date()` arrives as a string from `send`, but not from a procedure', async (t) => {
+  const at = new Date(0)
+  const Time = z.object({ event: z.literal('time'), at: z.date() })
+  const time = procedure.query({ output: Time, handler: () => ({ event: 'time' as const, at }) })
+  const { url } = await startServer(t, (app) => {
+    app.setValidatorCompiler(zodProvider.validatorCompiler)
+    app.setSerializerCompiler(zodProvider.serializerCompiler)
+    addUntyped(app, {
+      '/': {
+        schema: { websocket: { send: Time } },
+        websocketHandler: {
+          init: (_args, ws) => ws.push({ event: 'time', at }),
+          procedures: { time }
+        }
+      }
+    })
+  })
+  const client = connectClient(url('/'), { WebSocket })
+  t.teardown(() => client.close())
+  const received: unknown[] = []
+  client.on('time', (message) => { received.push(message) })
+  const api: any = createApi(client)
+  t.strictSame(await api.time(), { event: 'time', at })
+  t.strictSame(received, [{ event: 'time', at: at.toISOString() }])
 })
 
 void t.test('`addSchema` loses the refinements of a schema', async (t) => {
