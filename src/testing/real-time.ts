@@ -1,11 +1,12 @@
 import { MAX_TIMER_MS } from '../server/event-loop.ts'
 
 // Captured at import, so that the timeouts of the helpers still work under a user's fake timers.
-const { clearTimeout, performance, setImmediate, setTimeout } = globalThis
+const { clearTimeout, setImmediate, setTimeout } = globalThis
+const realNow = performance.now.bind(performance)
 
 /** Monotonic time in milliseconds, unaffected by fake timers. */
 export function now (): number {
-  return performance.now()
+  return realNow()
 }
 
 /** Calls `task` once, after `ms`. Returns a function that cancels it. */
