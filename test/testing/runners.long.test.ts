@@ -1,81 +1,163 @@
-// Runs the test of docs/guides/testing.md with each test runner.
+// Runs the examples and the advice of the two testing pages with each runner that they name.
+import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { readFileSync } from 'node:fs'
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { copyFile, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
 import ts from 'typescript'
+import { readPage, ROOT } from '../docs/pages.ts'
+import { runNpm } from '../helpers/npm.ts'
 
-const execute = promisify(execFile)
-const ROOT = join(__dirname, '../..')
-const PAGE = readFileSync(join(ROOT, 'docs/guides/testing.md'), 'utf8')
+const JEST_VERSION = '30.5.2'
+const GUIDE = readPage('docs/guides/testing.md')
+const REFERENCE = readPage('docs/reference/testing-api.md')
+const MISSED = /no message with the event never within 3000 ms[^]*← {"event":"said","from":"bob"/
 
-/** The first block of the page that imports the entry. */
-const [, example = ''] =
-  /```ts[^\n]*\n((?:(?!```)[^])*fastify-websock\/testing(?:(?!```)[^])*)```/.exec(PAGE) ?? []
-/** The test without types. */
-const program = ts.transpile(example, {
-  module: ts.ModuleKind.ESNext,
-  target: ts.ScriptTarget.ES2022
+void t.test('the testing pages hold in node:test', async (t) => {
+  const folder = await writeSuite(t, 'node:test', 'mock.timers.tick', `
+    import { afterEach, mock, test } from 'node:test'`)
+  const output = await runNode(folder, '--test', '--test-reporter=tap', 'guide.test.mjs')
+  t.match(output, /# pass 11\n# fail 1\n/)
+  t.match(output, MISSED)
 })
 
-/** Runs the test in a folder of this package, where its dependencies are found. */
-async function run (
-  t: Test,
-  source: string,
-  command: readonly string[]
-): Promise<{ code: number, output: string }> {
+void t.test('the testing pages hold in Vitest', async (t) => {
+  const folder = await writeSuite(t, 'Vitest 4', 'vi.advanceTimersByTime', `
+    import { afterEach, test, vi } from 'vitest'`)
+  // In an app the package is in node_modules, which Vitest leaves to Node.
+  const config = 'export default { test: { server: { deps: { external: [/\\/dist\\//] } } } }'
+  await writeFile(join(folder, 'vitest.config.mjs'), config)
+  const vitest = join(ROOT, 'node_modules/vitest/vitest.mjs')
+  // On a busy machine, the default of 5 s expires before the wait that is meant to fail.
+  const output = await runNode(folder, vitest, 'run', '--testTimeout=60000')
+  t.match(output, '1 failed | 11 passed')
+  t.match(output, MISSED)
+})
+
+void t.test('the testing pages hold in Jest', async (t) => {
+  const tools = await mkdtemp(join(tmpdir(), 'fastify-websock-jest-'))
+  t.teardown(() => rm(tools, { recursive: true }))
+  const options = ['--no-audit', '--no-fund', '--ignore-scripts', '--prefer-offline']
+  runNpm(tools, 'install', '--prefix', tools, ...options, `jest@${JEST_VERSION}`)
+  const folder = await writeSuite(t, 'Jest 30', 'jest.advanceTimersByTime', `
+    import { jest } from '@jest/globals'`)
+  await symlink(join(tools, 'node_modules'), join(folder, 'node_modules'))
+  // In an app the package is in node_modules, which Jest does not transform.
+  const config = { transform: {}, testTimeout: 60_000, cacheDirectory: join(tools, 'cache') }
+  await writeFile(join(folder, 'jest.config.json'), JSON.stringify(config))
+  const [, ...args] = blockOf(REFERENCE, 'ES modules in Jest').trim().split(' ')
+  const output = await runNode(folder, ...args)
+  t.match(output, '1 failed, 11 passed')
+  t.match(output, MISSED)
+})
+
+/** Writes the tests into a folder of this package, where their dependencies are found. */
+async function writeSuite (t: Test, runner: string, tick: string, imports: string) {
   const folder = await mkdtemp(join(ROOT, 'test/fixtures/runner-'))
   t.teardown(() => rm(folder, { recursive: true }))
-  await writeFile(join(folder, 'chat.test.mjs'), source.replace('./app.js', '../chat-app.mjs'))
-  // Without the variables that tap sets.
-  const env = { PATH: process.env['PATH'], HOME: process.env['HOME'] }
-  const args = [...command, join(folder, 'chat.test.mjs')]
-  const { code = 0, stdout, stderr } = await execute(process.execPath, args, {
-    cwd: ROOT, env, timeout: 60_000
-  }).catch((error: any) => error)
-  return { code, output: stdout + stderr }
+  const options = { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 }
+  const source = ts.transpile(imports + buildSuite(runner, tick), options)
+  await writeFile(join(folder, 'guide.test.mjs'), source)
+  await copyFile(join(ROOT, 'test/fixtures/guide-app.mjs'), join(folder, 'app.mjs'))
+  return folder
 }
 
-const NEVER_SAID =
-  /no message with the event never within 3000 ms[^]*← {"event":"here","nicks":\["ann"\]}/
+/** Returns 11 tests that pass, and one that fails with a transcript. */
+function buildSuite (runner: string, tick: string): string {
+  const row = GUIDE.split('\n').find((line) => line.startsWith(`| ${runner} |`))
+  assert.ok(row !== undefined && REFERENCE.includes(`\`${tick}\``))
+  const [, install, , restore] = row.split('`')
+  const integration = blockOf(GUIDE, 'Integration tests with `connect`')
+    .replace(/^(test\(.*|}\))$/gm, '')
+    .replace('t.after(', 'cleanups.push(')
+  const examples = Object.entries({
+    // An injection needs `setImmediate`.
+    connect: `${integration}
+      await app.inject({ method: 'POST', url: '/', payload: { n: 1 } })`,
+    drive: blockOf(GUIDE, 'Unit tests with `drive`'),
+    procedures: blockOf(GUIDE, 'Testing procedures'),
+    nodes: `${blockOf(GUIDE, 'Testing several nodes')}
+      cleanups.push(...nodes.map((node) => () => node.close()))
+      const news = { websocketHandler: { init (_args, ws) { ws.subscribe('news') } } }
+      nodes[0].get('/', news)
+      await nodes[1].ready()
+      const driven = await drive(news, { app: nodes[0] })
+      nodes[1].websock.broadcast('news', 'Hello')
+      assert.deepEqual(await driven.settled(), ['Hello'])`
+  })
+  return `
+    import assert from 'node:assert/strict'
+    import Fastify from 'fastify'
+    import websock, { createProcedure, defineWebsocketRoute } from 'fastify-websock'
+    import { connect, drive } from 'fastify-websock/testing'
+    import { MemoryNetwork } from 'fastify-websock/testing/engines'
+    import { buildApp, route } from './app.mjs'
 
-void t.test('node:test runs the test of docs/guides/testing.md, which can fail', async (t) => {
-  const mocked = withMockedTimers(program, 'node:test', 'mock', 'mock.timers.reset()')
-  t.match(await run(t, mocked, ['--test']), { code: 0, output: /pass 1/ }, 'mocked timers')
-  const failed = await run(t, program.replace("next('said')", "next('never')"), ['--test'])
-  t.equal(failed.code, 1)
-  t.match(failed.output, NEVER_SAID)
-})
+    const cleanups = []
+    afterEach(async () => {
+      ${restore}
+      for (const cleanup of cleanups.splice(0)) await cleanup()
+    })
+    async function startFakedApp () {
+      ${install}
+      const app = await buildApp()
+      cleanups.push(() => app.close())
+      return app
+    }
+    ${blockOf(REFERENCE, 'Timeouts under fake timers').replace('mock.timers.tick', tick)}
 
-void t.test('vitest runs the test of docs/guides/testing.md, which can fail', async (t) => {
-  const source = program.replace("from 'node:test'", "from 'vitest'")
-    .replace('async (t)', 'async ({ onTestFinished })')
-    .replace('t.after(', 'onTestFinished(')
-  t.match(source, /vitest[^]*\(\{ onTestFinished \}\)[^]*onTestFinished\(/)
-  const vitest = [
-    join(ROOT, 'node_modules/vitest/vitest.mjs'), 'run', '--root', join(ROOT, 'test/fixtures'),
-    // On a busy machine, the default of 5 s expires before the wait that is meant to fail.
-    '--testTimeout=60000'
-  ]
-  const mocked = withMockedTimers(source, 'vitest', 'vi', 'vi.useRealTimers()')
-  t.match(await run(t, mocked, vitest), { code: 0, output: /1 passed/ }, 'mocked timers')
-  const failed = await run(t, source.replace("next('said')", "next('never')"), vitest)
-  t.equal(failed.code, 1)
-  t.match(failed.output, NEVER_SAID)
-})
+    ${examples.map(([name, code]) => `
+      test('${name}', async () => { ${code} })
+      test('${name} with fake timers', async () => { ${install}; ${code} })`).join('')}
 
-/** Adds the mocks of the page's table to the test, and an injection, which needs setImmediate. */
-function withMockedTimers (source: string, runner: string, mock: string, reset: string): string {
-  const [, enable = ''] = new RegExp(`\\| ${runner}[ \\d]* \\| \`(.+?)\``, 'i').exec(PAGE) ?? []
-  const mocked = source.replace('{ test }', `{ test, ${mock} }`)
-    .replace('() => app.close()', `() => { ${reset}; return app.close() }`)
-    .replace('const ann =', `${enable}
-    await app.inject({ method: 'POST', url: '/', payload: { n: 1 } })
-    const ann =`)
-  if (enable === '' || !mocked.includes(reset) || !mocked.includes('app.inject')) {
-    throw new Error(`not mocked: ${mocked}`)
-  }
-  return mocked
+    test('reaches the idle timeout', async () => {
+      const app = await startFakedApp()
+      const client = await connect(app, '/idle')
+      await advanceInSteps(9_000)
+      await client.silence(0)
+      await advanceInSteps(4_000)
+      assert.match((await client.closed).reason, /idle/i)
+    })
+    test('reaches the heartbeat timeout', async () => {
+      const app = await startFakedApp()
+      const websocketOptions = { heartbeatIntervalMs: 5_000, heartbeatTimeoutMs: 5_000 }
+      const ends = []
+      app.get('/', { websocketOptions, websocketHandler: { terminate (end) { ends.push(end) } } })
+      const { socket } = await connect(app, '/')
+      socket.pause()
+      await advanceInSteps(13_000)
+      socket.destroy()
+      assert.equal(ends[0]?.type, 'timeout')
+    })
+    test('a later client of connect has the clock of drive', async () => {
+      const app = await startFakedApp()
+      const driven = await drive(route, { app, params: { room: 'a' }, query: { nick: 'ann' } })
+      const client = await connect(app, '/count/a?nick=bob')
+      await driven.advance(10_000)
+      assert.deepEqual(await client.next(), { event: 'count', n: 0 })
+    })
+    test('fails in real time', async () => {
+      ${install}
+      ${integration.replace("next('said')", "next('never')")}
+    })`
+}
+
+/** Returns the first code block below a heading, without its imports. */
+function blockOf (page: string, heading: string): string {
+  const [, code] = /^```.*\n([^]*?)^```/m.exec(page.split(`# ${heading}\n`)[1] ?? '') ?? []
+  assert.ok(code !== undefined, `no code below "${heading}"`)
+  return code.replace(/^import .*\n/gm, '')
+}
+
+/** Returns the output of a run that has a failed test, and still exits on its own. */
+async function runNode (cwd: string, ...args: string[]): Promise<string> {
+  // Without the variables that tap sets.
+  const env = { PATH: process.env['PATH'], HOME: process.env['HOME'], NO_COLOR: '1' }
+  const { code, stdout, stderr } = await promisify(execFile)(process.execPath, args, {
+    cwd, env, timeout: 90_000
+  }).catch((error: any) => error)
+  assert.equal(code, 1, stdout + stderr)
+  return stdout + stderr
 }
