@@ -30,6 +30,10 @@ export const manual: FastifyPluginAsync<{ layout: string }> = async (app, { layo
     .filter((path) => !basename(path).startsWith('.'))
   const pathsByUrl = new Map([...FILES, ...paths].map((path) => [path.replace(/\.md$/, ''), path]))
 
+  // Released servers offer this page.
+  app.get('/read/docs/reference/upgrading-from-0.x', (_request, reply) =>
+    reply.redirect('/read/UPGRADING#100', 301))
+
   app.get<{ Params: { '*': string } }>('/read/*', (request, reply) => {
     const path = pathsByUrl.get(request.params['*'])
     if (path === undefined) {

@@ -28,4 +28,6 @@ void t.test('the start page leads to rendered pages, whose links all work', asyn
   t.match(body, '<h2 id="the-server">The server</h2>')
   t.equal((await app.inject('/read/..%2Fpackage.json')).statusCode, 404)
   t.match((await app.inject('/manual/index.md')).body, /^# /, 'the Markdown keeps its URL')
+  const moved = await app.inject('/read/docs/reference/upgrading-from-0.x')
+  t.equal(moved.headers.location, '/read/UPGRADING#100')
 })
