@@ -42,6 +42,18 @@ export const withTypebox: FastifyPluginAsyncTypebox = async (app) => {
   })
 }
 
+// The guide teaches an intersection, because TypeScript 5.6 to 5.9 reject the generic above.
+type Intersected = FastifyRequest & { params: Static<typeof Params>, query: Static<typeof Query> }
+app.route({
+  ...route,
+  method: 'GET',
+  url: '/intersected/:id',
+  async preHandler (request: Intersected, _reply) {
+    expectType<number>()(request.params.id)
+    expectType<string>()(request.query.nick)
+  }
+})
+
 const ZodParams = z.object({ id: z.string() })
 const zodRoute = withTypeProvider<ZodTypeProvider>().defineWebsocketRoute({
   schema: { params: ZodParams },

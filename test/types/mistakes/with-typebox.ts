@@ -136,13 +136,13 @@ app.get('/', {
 // defined route on an app without its type provider
 Fastify().get('/:id', {
   ...room,
-  async preHandler (request: FastifyRequest<{ Params: { id: string } }>, reply) {}
+  async preHandler (request: FastifyRequest & { params: { id: string } }, reply) {}
 })
 /* 3:9 Type 'unknown' is not assignable to type '{ id: string; }'. */
 
 // hook whose annotation contradicts the schema
 app.get('/:id', {
   ...room,
-  async preHandler (request: FastifyRequest<{ Params: { id: number } }>, reply) {}
+  async preHandler (request: FastifyRequest & { params: { id: number } }, reply) {}
 })
 /* 3:9 Type 'unknown' is not assignable to type '{ id: number; }'. */
