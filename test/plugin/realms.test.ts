@@ -59,6 +59,18 @@ for (const owner of ['its own', 'the main']) {
     })
 }
 
+void t.test('a context still sees new apps after its module registry was reset', async (t) => {
+  const realm = createRealm()
+  const websock = realm.load('fastify-websock')
+  const createApp = realm.load('fastify')
+  realm.modules.clear()
+  await usedMemory()
+  const app = createApp()
+  t.teardown(() => app.close())
+  t.throws(() => app.get('/early', route), { code: 'FST_WEBSOCK_NOT_REGISTERED' })
+  await app.register(websock)
+})
+
 async function runTestFile (): Promise<WeakRef<object>> {
   const { load, marker } = createRealm()
   const app = Fastify()
@@ -91,5 +103,5 @@ function createRealm () {
     run(module, module.exports, inner, dirname(file))
     return module.exports
   }
-  return { marker, load: (name: string) => loadFile(require.resolve(name)) }
+  return { marker, modules, load: (name: string) => loadFile(require.resolve(name)) }
 }
