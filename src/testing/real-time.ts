@@ -2,11 +2,12 @@ import { MAX_TIMER_MS } from '../server/event-loop.ts'
 
 // Captured at import, so that the timeouts of the helpers still work under a user's fake timers.
 const { clearTimeout, setImmediate, setTimeout } = globalThis
-const realNow = performance.now.bind(performance)
+// Unlike `performance.now`, no fake clock replaces it.
+const uptime = process.uptime.bind(process)
 
 /** Monotonic time in milliseconds, unaffected by fake timers. */
 export function now (): number {
-  return realNow()
+  return uptime() * 1000
 }
 
 /** Calls `task` once, after `ms`. Returns a function that cancels it. */
