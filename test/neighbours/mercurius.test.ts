@@ -188,8 +188,10 @@ void t.test('`injectWS` is checked only if it is given a socket', async (t) => {
   const { app } = await start(t, ({ req }) => req.socket.remoteAddress !== 'banned', {
     websock: { closeTimeoutMs: 1, drain: { timeoutMs: 1 } }
   })
-  const client = await app.injectWS('/graphql')
-  t.equal(client.readyState, client.OPEN)
-  client.terminate()
+  for (const request of [{}, { socket: null as never }]) {
+    const client = await app.injectWS('/graphql', request)
+    t.equal(client.readyState, client.OPEN)
+    client.terminate()
+  }
   await t.rejects(app.injectWS('/graphql', { socket: { remoteAddress: 'banned' } as never }), /401/)
 })
