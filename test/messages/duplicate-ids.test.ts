@@ -59,6 +59,15 @@ const AMBIGUOUS: Record<string, Case> = {
     Type.Object({ tree: Tree(Type.String()) }, { $id: 'Names' }),
     Type.Object({ tree: Tree(Type.Number()) }, { $id: 'Sizes' })
   ],
+  'a builder that each route converts':
+    [messages({ receive: S.object().prop('age').extend(FluentPerson) }), FluentPerson],
+  'a spread beside a reference in a shared schema': [
+    messages({ send: { type: 'object', properties: { me: Me, post: { $ref: 'Post#' } } } }),
+    Person,
+    { $id: 'Post', type: 'object', properties: { owner: reference } }
+  ],
+  'a spread in a shared schema that the route does not use':
+    [messages({ send: reference }), { $id: 'Login', properties: { me: Me } }, Person],
   'a local name beside a reference to a shared schema':
     [messages({ receive: union(Tree(Type.String()), reference) }), Person]
 }
@@ -76,6 +85,7 @@ const Module = Type.Module({
   Team: Type.Object({ members: Type.Array(Type.Ref('Person')) })
 })
 const { properties, ...keywords } = Person
+const Code = { $id: 'Code', type: ['string'], nullable: true }
 const UNAMBIGUOUS: Record<string, Case> = {
   'equal copies': [messages({ receive: union(Tree(Type.String()), Tree(Type.String())) })],
   'a module': [messages({ receive: union(Module.Person, Type.Optional(Module.Team)) })],
@@ -83,6 +93,8 @@ const UNAMBIGUOUS: Record<string, Case> = {
     receive: union(Tree(Type.String()), Tree(Type.String({ title: 'a' }), { description: 'b' }))
   })],
   'another order of keywords': [join({ input: { properties, ...keywords } }), Person],
+  'another example': [join({ output: { ...Person, example: {} } }), Person],
+  'a shared schema that Ajv edits': [join({ input: Code }), Code],
   'the shared schema itself': [join({ input: Person }), Person],
   'the shared builder itself': [join({ input: FluentPerson }), FluentPerson],
   'a shared schema beside its reference': [messages({ send: union(Person, reference) }), Person],
@@ -103,12 +115,19 @@ void t.test('names each ambiguous id', async (t) => {
 })
 
 void t.test('createCaller warns of a procedure that no route has', async (t) => {
-  const declare = () => procedure.query({ input: { ...Me }, handler () {} })
-  const mounted = declare()
-  const { app, logs } = await start(t, [{ websocketHandler: { procedures: { mounted } } }, Person])
-  const caller: any = createCaller({ mounted, direct: declare() }, { server: app })
+  const declare = ($id: string) => procedure.query({ input: { ...Me, $id }, handler () {} })
+  const mounted = declare('Person')
+  const route = { websocketHandler: { procedures: { mounted } } }
+  const { app, logs } = await start(t, [route, Person, { ...Person, $id: 'Guest' }])
+  const caller: any = createCaller({ mounted, direct: declare('Guest') }, { server: app })
   for (const path of ['mounted', 'direct', 'direct']) await caller[path]({})
   t.strictSame(logs.map((line) => line.route ?? line['procedure']), ['/first', 'direct'])
+})
+
+void t.test('an object that contains itself fails with the usual error', async (t) => {
+  const input = { type: 'array', items: {} }
+  input.items = input
+  await t.rejects(start(t, [join({ input })]), { code: 'FST_WEBSOCK_INVALID_SCHEMA' })
 })
 
 void t.test('with an id of its own, each schema strips its own fields', async (t) => {

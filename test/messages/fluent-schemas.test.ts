@@ -1,4 +1,5 @@
 // Builders of fluent-json-schema, in every place that takes a schema.
+import { Ajv } from 'ajv'
 import S from 'fluent-json-schema'
 import t, { type Test } from 'tap'
 import { asyncapi } from '../../src/asyncapi/index.ts'
@@ -6,7 +7,7 @@ import { createCaller, createProcedure } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { connect, refused } from '../helpers/client.ts'
 import { addUntyped, startServer, startUntyped } from '../helpers/server.ts'
-import { outcomeOf } from '../procedures/libraries.ts'
+import { outcomeOf, serve } from '../procedures/libraries.ts'
 import { procedure, start } from '../procedures/server.ts'
 
 const Named = S.object().prop('name', S.string().required())
@@ -57,6 +58,15 @@ async function documentOf (t: Test, User: object): Promise<object> {
   })
   return app.asyncapi()
 }
+
+void t.test('a compiler gets one object for a builder that procedures share', async (t) => {
+  const compiled = new Set<object>()
+  await serve(t, ({ schema }) => {
+    if (schema.$id === 'User') compiled.add(schema)
+    return new Ajv().compile(schema)
+  }, proceduresWith(BUILDERS['a builder with an id']))
+  t.equal(compiled.size, 1)
+})
 
 for (const [name, User] of Object.entries(BUILDERS)) {
   void t.test(`${name} validates and strips in procedures`, async (t) => {

@@ -44,6 +44,7 @@ async function send (t: Test, [schema, compiler, message]: Case) {
 const UNSTRIPPED: Record<string, Case> = {
   'TypeBox 0.34': [User, typebox, row],
   'an open object in a closed one': [Type.Object({ user: User }, closed), typebox, { user: row }],
+  'a record of numbers': [Type.Record(Type.Number(), Type.String()), typebox, row],
   'an open item': [Type.Array(User), typebox, [row]],
   'an open member that is not sent yet': [Type.Union([ClosedUser, Type.Object({})]), typebox, user],
   'an object that is sealed only elsewhere':
@@ -96,6 +97,7 @@ void t.test('does not warn of a message without fields', async (t) => {
   for (const message of ['text', new Uint8Array(1)]) {
     t.strictSame((await send(t, [schema, COMPILERS.zod, message])).logs, [])
   }
+  t.strictSame((await send(t, [z3.array(z3.string()), isValid, ['text']])).logs, [])
 })
 
 void t.test('the compiler of TypeBox 0.34 gets the same other warnings as Ajv', async (t) => {

@@ -6,12 +6,12 @@ import { hasId } from '../messages/references.ts'
 import { someSubschema, type SchemaObject } from '../messages/subschemas.ts'
 import { isJsonSchema } from '../procedures/schema-library.ts'
 
-/** The schemas that have caused a warning, by `initialConfig`, which identifies an app. */
-const reportedByApp = new WeakMap<object, WeakSet<object>>()
+/** The ids that have caused a warning, by `initialConfig`, which identifies an app. */
+const reportedByApp = new WeakMap<object, Set<string>>()
 
 /**
  * Warns once of each ambiguous `$id` in the schemas of a route, or of a procedure of
- * `createCaller`. A schema that several of them share is reported for the first.
+ * `createCaller`. An id that several of them share is reported for the first.
  */
 export function warnOfDuplicateIds (
   instance: FastifyInstance,
@@ -19,20 +19,19 @@ export function warnOfDuplicateIds (
   schemas: ReadonlyArray<object | undefined>,
   compilers: MessageCompilers
 ): void {
-  const reported = reportedByApp.get(instance.initialConfig) ?? new WeakSet()
+  const reported = reportedByApp.get(instance.initialConfig) ?? new Set()
   reportedByApp.set(instance.initialConfig, reported)
   const ids = new Set<string>()
   for (const schema of new Set(schemas)) {
-    if (schema === undefined || !isJsonSchema(schema) || reported.has(schema)) continue
+    if (schema === undefined || !isJsonSchema(schema)) continue
     // Most schemas have neither, and locating them would delay startup.
     if (!someSubschema(schema as SchemaObject, hasIdOrReference)) continue
-    for (const id of findDuplicateIds(compilers.locate(schema))) {
-      ids.add(id)
-      reported.add(schema)
-    }
+    for (const id of findDuplicateIds(compilers.locate(schema))) ids.add(id)
   }
   const name = 'route' in owner ? owner.route : owner.procedure
   for (const id of ids) {
+    if (reported.has(id)) continue
+    reported.add(id)
     const text = 'two different schemas have the same `$id`, so one can stand for both: invalid ' +
       `messages can pass, and fields can leak. In the schemas of ${name}, give each schema with ` +
       `the id ${JSON.stringify(id)} its own id`

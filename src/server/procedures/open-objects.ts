@@ -7,6 +7,8 @@ import { exportJsonSchema } from './undeclared-fields.ts'
 
 /** A `lazy` may create a new schema each time, so a search cannot rely on finding a cycle. */
 const MAX_SCHEMAS = 10_000
+/** The pattern of `Type.Record(Type.String(), …)` in TypeBox 0.34. */
+const ANY_KEY = '^(.*)$'
 
 /**
  * False if every object of a schema rejects the fields that it does not name, or has a schema for
@@ -52,5 +54,7 @@ function isOpenObject (schema: unknown): boolean {
   const fields = toObject(schema)
   // valibot's other objects have types such as `strict_object`.
   if ('~run' in fields) return fields.type === 'object'
-  return fields.properties !== undefined && fields.additionalProperties === undefined
+  const patterns = Object.keys(toObject(fields.patternProperties))
+  if (fields.additionalProperties !== undefined || patterns.includes(ANY_KEY)) return false
+  return fields.properties !== undefined || patterns.length > 0
 }
