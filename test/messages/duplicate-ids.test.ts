@@ -59,10 +59,15 @@ const AMBIGUOUS: Record<string, Case> = {
     Type.Object({ tree: Tree(Type.String()) }, { $id: 'Names' }),
     Type.Object({ tree: Tree(Type.Number()) }, { $id: 'Sizes' })
   ],
-  'a builder that each route converts':
+  'an extended builder in `receive`':
     [messages({ receive: S.object().prop('age').extend(FluentPerson) }), FluentPerson],
   'a spread beside a reference in a shared schema': [
     messages({ send: { type: 'object', properties: { me: Me, post: { $ref: 'Post#' } } } }),
+    Person,
+    { $id: 'Post', type: 'object', properties: { owner: reference } }
+  ],
+  'a spread before the shared schema itself': [
+    messages({ send: union(Me, Person, { $ref: 'Post#' }) }),
     Person,
     { $id: 'Post', type: 'object', properties: { owner: reference } }
   ],

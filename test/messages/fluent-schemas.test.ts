@@ -7,7 +7,7 @@ import { createCaller, createProcedure } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { connect, refused } from '../helpers/client.ts'
 import { addUntyped, startServer, startUntyped } from '../helpers/server.ts'
-import { outcomeOf, serve } from '../procedures/libraries.ts'
+import { outcomeOf } from '../procedures/libraries.ts'
 import { procedure, start } from '../procedures/server.ts'
 
 const Named = S.object().prop('name', S.string().required())
@@ -59,12 +59,17 @@ async function documentOf (t: Test, User: object): Promise<object> {
   return app.asyncapi()
 }
 
-void t.test('a compiler gets one object for a builder that procedures share', async (t) => {
+void t.test('a compiler gets one object for a builder in several places', async (t) => {
   const compiled = new Set<object>()
-  await serve(t, ({ schema }) => {
-    if (schema.$id === 'User') compiled.add(schema)
-    return new Ajv().compile(schema)
-  }, proceduresWith(BUILDERS['a builder with an id']))
+  const User = BUILDERS['a builder with an id']
+  await startServer(t, (app) => {
+    app.setValidatorCompiler<{ $id?: string }>(({ schema }) => {
+      if (schema.$id === 'User') compiled.add(schema)
+      return new Ajv().compile(schema)
+    })
+    const websocketHandler = { handleIn () {}, procedures: proceduresWith(User) }
+    addUntyped(app, { '/': { schema: { websocket: { receive: User } }, websocketHandler } })
+  })
   t.equal(compiled.size, 1)
 })
 
