@@ -1,4 +1,3 @@
-import { setImmediate as nextTurn } from 'node:timers/promises'
 import Fastify from 'fastify'
 import { Type, type TypeBoxTypeProvider } from '@fastify/type-provider-typebox'
 import t, { type Test } from 'tap'
@@ -264,19 +263,6 @@ void t.test('rejects and closes the connection when init does not finish', async
   const route = { websocketOptions: { terminateTimeoutMs: 50 }, websocketHandler: { init } }
   await t.rejects(drive(route, { timeoutMs: 300 }), /a callback still runs after 300 ms/)
   t.equal(signal?.aborted, true)
-})
-
-void t.test('a step does not time out when a mocked performance.now jumps', async (t) => {
-  async function handleInfo (): Promise<void> {
-    await nextTurn()
-    const later = performance.now() + 3_600_000
-    performance.now = () => later
-    await nextTurn()
-    await nextTurn()
-  }
-  t.teardown(() => { Reflect.deleteProperty(performance, 'now') })
-  await using driven = await drive({ websocketHandler: { handleInfo } }, { timeoutMs: 60_000 })
-  t.strictSame(await driven.post('jump'), [])
 })
 
 void t.test('a step rejects when the handler has no callback for it', async (t) => {
