@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import t from 'tap'
-import { deflateMessage } from '../../src/server/protocol/deflate.ts'
+import { deflateMessage, inflateMessage } from '../../src/server/protocol/deflate.ts'
 import { FrameParser, type FrameSink } from '../../src/server/protocol/frame-parser.ts'
 import { GrowingBuffer } from '../../src/server/protocol/growing-buffer.ts'
 import { unmask } from '../../src/server/protocol/unmask.ts'
@@ -27,6 +27,8 @@ class RecordingSink implements FrameSink {
     this.counted.frames += frames
     this.counted.bytes += bytes
   }
+
+  readonly inflate = inflateMessage
 
   receiveText (text: string, bytes: number): void { this.calls.push(`text ${text} ${bytes}`) }
   receiveBinary (data: Buffer): void { this.calls.push(`binary ${data.toString('hex')}`) }

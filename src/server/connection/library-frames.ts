@@ -1,9 +1,11 @@
 import { TEXT_PING } from '../../wire/text-ping.ts'
 import { isControl, mayBeControl } from '../procedures/calls.ts'
+import { CompressedFrame } from './compressed-frame.ts'
 import type { PendingQuestions } from './pending-questions.ts'
 import type { ConnectionOptions, MessagePart, RouteContext } from './ports.ts'
 
-interface Receiver {
+export interface Receiver {
+  /** Undefined before the first `ws.ask`. */
   readonly askedQuestions: PendingQuestions | undefined
   readonly options: ConnectionOptions
   readonly route: RouteContext
@@ -12,11 +14,19 @@ interface Receiver {
 const CONTROL_TEXT = /^\{\s*"\$(ack|leave)"/
 
 /**
- * Whether a discarded message was meant for the library, so that its loss needs no report. `input`
- * is a frame, or a message that a batching codec has taken out of one. A frame is not decoded for
- * this, because no code of the application may see it.
+ * Returns how many messages the handler misses if `input` is discarded. That is a frame, possibly
+ * compressed, or a message that a batching codec has taken out of one.
  */
-export function isForLibrary (
+export function countMessages (receiver: Receiver, input: unknown, bytes: number): number {
+  if (input instanceof CompressedFrame) return input.messageCount
+  return isForLibrary(receiver, input, bytes) ? 0 : 1
+}
+
+/**
+ * Whether a message was meant for the library, so that its loss needs no report. A frame is not
+ * decoded for this, because no code of the application may see it.
+ */
+function isForLibrary (
   { askedQuestions, options, route }: Receiver, input: unknown, bytes: number
 ): boolean {
   const hasControls = route.replies !== undefined

@@ -21,6 +21,9 @@ export interface Deflate extends DeflateAgreement {
   readonly threshold: number
 }
 
+/** A decompressed message, or why it is rejected. */
+export type Inflated = Buffer | 'too big' | 'invalid'
+
 /** The bytes that end every zlib flush. The sender strips them (RFC 7692 §7.2.1). */
 const TAIL = Buffer.from([0, 0, 0xff, 0xff])
 
@@ -113,13 +116,13 @@ export function deflateInThreadPool (
  * zlib stops at a block that is marked as final. A sender may add one zero byte after it (RFC 7692
  * §7.2.3.4). Any other trailing bytes make the message invalid, instead of being dropped.
  */
-export function inflateMessage (payload: Buffer, maxBytes: number): Buffer | 'too big' | 'invalid' {
+export function inflateMessage (payload: Buffer, maxBytes: number): Inflated {
   try {
     // With `info: true`, zlib also returns its engine, which Node's type declarations omit.
     const { buffer, engine } = inflateRawSync(Buffer.concat([payload, TAIL]), {
       finishFlush: constants.Z_SYNC_FLUSH,
       maxOutputLength: maxBytes,
-      chunkSize: Math.min(65_536, Math.max(1024, payload.length * 4)),
+      chunkSize: chunkSizeFor(payload),
       info: true
     }) as unknown as { buffer: Buffer, engine: Zlib }
     const rest = payload.subarray(engine.bytesWritten)
@@ -127,4 +130,14 @@ export function inflateMessage (payload: Buffer, maxBytes: number): Buffer | 'to
   } catch (error) {
     return (error as { code?: unknown }).code === 'ERR_BUFFER_TOO_LARGE' ? 'too big' : 'invalid'
   }
+}
+
+/** Decompresses a message that `inflateMessage` has accepted. */
+export function inflateAgain (payload: Buffer): Buffer {
+  const options = { finishFlush: constants.Z_SYNC_FLUSH, chunkSize: chunkSizeFor(payload) }
+  return inflateRawSync(Buffer.concat([payload, TAIL]), options)
+}
+
+function chunkSizeFor (payload: Buffer): number {
+  return Math.min(65_536, Math.max(1024, payload.length * 4))
 }
