@@ -6,12 +6,12 @@ export interface SpinGuardOwner {
   readonly delivered: number
 }
 
-/** More futile calls than this between two mailbox items count as a loop. */
+/** More failed calls than this between two mailbox items count as a loop. */
 const MAX_CALLS_WITHOUT_YIELD = 16
 
 /**
  * Keeps a loop over a method of `ws` from freezing the process. On a closed connection those
- * methods settle immediately, so the loop would starve the event that is meant to end it.
+ * methods fail immediately, so the loop would starve the event that is meant to end it.
  *
  * Yielding on every call would let `terminateTimeoutMs` expire between the last messages of a
  * client, whose callbacks may each await such a method a few times.
@@ -26,12 +26,11 @@ export class SpinGuard {
     this.#connection = connection
   }
 
-  /** Resolves with the result of a futile call. In a loop, it lets the event loop run first. */
-  async pass<Result> (result: Result): Promise<Result> {
+  /** Counts a call that has failed. Await it before you report that failure. */
+  async yieldIfLooping (): Promise<void> {
     const { delivered, io: { loop } } = this.#connection
     this.#calls = delivered === this.#delivered ? this.#calls + 1 : 1
     this.#delivered = delivered
     if (this.#calls > MAX_CALLS_WITHOUT_YIELD) await loop.yieldIfDue()
-    return result
   }
 }

@@ -98,7 +98,7 @@ interface BaseContext<in Send, in Info, out Answer>
   /**
    * Waits for a slow client (backpressure). Resolves with true once at most half of
    * `maxBufferedBytes` is buffered, which is usually immediately, and with false if the connection
-   * closes first.
+   * closes first. Nothing can be sent after that, so end your loop.
    *
    * @example
    * for await (const row of rows) {

@@ -1,0 +1,138 @@
+// On a closed connection, several promises settle immediately. A loop that awaits one of them must
+// still let the event loop run, or nothing could ever end it.
+import type { Duplex } from 'node:stream'
+import t, { type Test } from 'tap'
+import { createProcedure, topic, type WebsockOptions } from '../../src/index.ts'
+import { connectManually } from '../helpers/manual-link.ts'
+import { closeFrame, text } from '../helpers/raw.ts'
+import { startUntyped, type UntypedRoute } from '../helpers/server.ts'
+import { gate, until } from '../helpers/until.ts'
+import { PATIENT } from './shutdown-helpers.ts'
+
+/** Repeats a step until `isDone`. Gives up and returns false instead of freezing the test. */
+async function loopUntil (isDone: () => boolean, step: () => Promise<unknown>): Promise<boolean> {
+  const deadline = process.uptime() + 5
+  while (!isDone() && process.uptime() < deadline) await Promise.allSettled([step()])
+  return isDone()
+}
+
+function loopUntilNextTurn (step: () => Promise<unknown>): Promise<boolean> {
+  let hasTurned = false
+  setImmediate(() => { hasTurned = true })
+  return loopUntil(() => hasTurned, step)
+}
+
+async function start (
+  t: Test, handler: UntypedRoute['websocketHandler'] = {}, options: WebsockOptions = {}
+) {
+  let server!: { ws: any, socket: Duplex }
+  const { app } = await startUntyped(t, {
+    schema: { websocket: { receive: {}, send: {} } },
+    websocketHandler: {
+      init ({ request }, ws) { server = { ws, socket: request.raw.socket } },
+      handleIn () {},
+      ...handler
+    }
+  }, { websock: { ...PATIENT, ...options } })
+  const client = await connectManually(t, app)
+  return { app, client, ...server }
+}
+
+/** A failed write closes the send queue at once, but the socket reports that only later. */
+function failWrites (socket: Duplex): void {
+  socket._write = (_chunk, _encoding, done) => { setImmediate(done, new Error('EPIPE')) }
+  socket._destroy = (error, done) => { setImmediate(done, error) }
+}
+
+void t.test('a task that sends and awaits ws.drained ends when its client drops', async (t) => {
+  const { ws, socket } = await start(t)
+  failWrites(socket)
+  const hasEnded = await new Promise((resolve) => ws.run(async (signal: AbortSignal) => {
+    resolve(await loopUntil(() => signal.aborted, () => {
+      ws.send('sample'.repeat(10_000))
+      return ws.drained()
+    }))
+  }))
+  t.ok(hasEnded)
+})
+
+void t.test('a call that awaits drained ends when its client drops', async (t) => {
+  let hasEnded: boolean | undefined
+  const download = createProcedure().query({
+    async handler (_input, { signal, ws }) {
+      hasEnded = await loopUntil(() => signal.aborted, () => {
+        ws!.send('sample'.repeat(10_000))
+        return ws!.drained()
+      })
+    }
+  })
+  const { client, socket } = await start(t, { procedures: { download } })
+  failWrites(socket)
+  await client.send(text('{"$call":"download","ref":1}'))
+  await until(() => hasEnded !== undefined)
+  t.ok(hasEnded)
+})
+
+const STEPS: Record<string, (ws: any) => Promise<unknown>> = {
+  'ws.drained': (ws) => ws.drained(),
+  'ws.ask': (ws) => ws.ask({}),
+  'ws.subscriptionReady': (ws) => ws.subscriptionReady('news')
+}
+
+for (const [name, step] of Object.entries(STEPS)) {
+  void t.test(`a loop over ${name} yields while closing, and afterwards`, async (t) => {
+    const slow = gate()
+    const { app, client, socket, ws } = await start(t, { handleIn: () => slow.opened })
+    await client.send(text('1'), closeFrame(1000))
+    t.ok(await loopUntilNextTurn(() => step(ws)), 'closing')
+    slow.open()
+    socket.destroy()
+    await app.close()
+    t.ok(await loopUntilNextTurn(() => step(ws)), 'closed')
+  })
+}
+
+void t.test('a loop over ws.ask yields while a slow client drops the questions', async (t) => {
+  const { client, ws } = await start(t, {}, { slowPeer: 'drop', maxBufferedBytes: 1024 })
+  client.stopReading()
+  ws.send('x'.repeat(100_000))
+  await t.rejects(ws.ask({}), /reads too slowly/)
+  t.ok(await loopUntilNextTurn(() => ws.ask({})))
+})
+
+void t.test('a loop over the ref of a connection that is gone yields', async (t) => {
+  const { app } = await start(t)
+  const ref = app.websock.ref('restarted.1')
+  t.equal(await ref.replace(), false)
+  t.ok(await loopUntilNextTurn(() => ref.replace()), 'replace')
+  t.ok(await loopUntilNextTurn(() => ref.ask({})), 'ask')
+})
+
+void t.test('a join\'s signal is aborted before its methods settle immediately', async (t) => {
+  const history = topic('history', { keep: { messages: 10, ms: 60_000 } })
+  let call: any
+  const room = createProcedure().join({ message: {}, handler (_input, given) { call = given } })
+  const { client } = await start(t, { procedures: { room } })
+  await client.send(text('{"$call":"room","ref":1}'))
+  await client.send(closeFrame(1000))
+  await Promise.all([call.subscribe('news'), call.revokeOn('ban'), call.follow(history)])
+  t.ok(call.signal.aborted)
+})
+
+void t.test('the last messages of a client can each await drained without a turn', async (t) => {
+  const slow = gate()
+  let handled = 0
+  const { client } = await start(t, {
+    async handleIn (_message, _state, ws) {
+      await slow.opened
+      // Together, the messages take far longer than the time slice of a loop.
+      for (const end = performance.now() + 2; performance.now() < end;) await Promise.resolve()
+      for (let calls = 0; calls < 10; calls++) await ws.drained()
+      handled++
+    }
+  })
+  await client.send(...Array(20).fill(text('1')), closeFrame(1000))
+  const handledInOneTurn = new Promise((resolve) => setImmediate(() => resolve(handled)))
+  slow.open()
+  t.equal(await handledInOneTurn, 20)
+})
