@@ -113,7 +113,7 @@ void t.test('a join\'s signal is aborted before its methods settle immediately',
   let call: any
   const room = createProcedure().join({ message: {}, handler (_input, given) { call = given } })
   const { client } = await start(t, { procedures: { room } })
-  await client.send(text('{"$call":"room","ref":1}'))
+  await client.send(text('{"$call":"room","ref":1,"kind":"join"}'))
   await client.send(closeFrame(1000))
   await Promise.all([call.subscribe('news'), call.revokeOn('ban'), call.follow(history)])
   t.ok(call.signal.aborted)

@@ -29,13 +29,13 @@ export async function startManual (
 }
 
 export async function connectManually (
-  t: Teardown, app: App, headers: Headers = {}
+  t: Teardown, app: App, headers: Headers = {}, path = '/'
 ): Promise<ManualClient> {
   const server = new ServerEnd()
   t.teardown(() => server.destroy())
   app.server.emit('connection', server)
   const client = new ManualClient(server)
-  await client.send(Buffer.from(handshake('/', headers)))
+  await client.send(Buffer.from(handshake(path, headers)))
   return client
 }
 

@@ -1,0 +1,194 @@
+// A callback that `ws.signal` aborts has not failed, unless that costs a queued message.
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { once } from 'node:events'
+import { setTimeout as delay } from 'node:timers/promises'
+import t, { type Test } from 'tap'
+import { createProcedure, type WebsockOptions } from '../../src/index.ts'
+import { connectManually } from '../helpers/manual-link.ts'
+import { closeFrame, frame, text } from '../helpers/raw.ts'
+import { startUntyped, type UntypedRoute } from '../helpers/server.ts'
+import { gate, until } from '../helpers/until.ts'
+import { PATIENT, TOKEN } from './shutdown-helpers.ts'
+
+type Handler = UntypedRoute['websocketHandler']
+
+/** Rejects with an `AbortError` whose cause is the signal's reason, as Node's own functions do. */
+const wait = ({ signal }: { signal: AbortSignal }): Promise<void> =>
+  delay(600_000, undefined, { signal })
+
+/** Rejects with the signal's reason itself, as `fetch` does. */
+async function load ({ signal }: { signal: AbortSignal }): Promise<void> {
+  if (!signal.aborted) await once(signal, 'abort')
+  signal.throwIfAborted()
+}
+
+async function start (t: Test, handler: Handler, options: WebsockOptions = {}, schema = {}) {
+  const tracked: string[] = []
+  const track = (message: any): void => { tracked.push(message.callback) }
+  subscribe('fastify-websock:callback:failed', track)
+  t.teardown(() => unsubscribe('fastify-websock:callback:failed', track))
+  const { app, logs } = await startUntyped(
+    t,
+    { schema: { websocket: { receive: {}, ...schema } }, websocketHandler: handler },
+    { websock: { ...PATIENT, ...options }, level: 'info' }
+  )
+  const client = await connectManually(t, app)
+  /** Waits for the close, and returns who was told what. */
+  const outcome = async () => {
+    const find = () => logs.find(({ msg }) => msg === 'websocket closed')
+    await until(() => find() !== undefined)
+    const logged = logs.filter(({ level }) => level >= 50).map(({ callback }) => callback)
+    return { logged, tracked, unhandled: find()?.['messagesUnhandled'] ?? 0 }
+  }
+  const leave = (...last: Buffer[]) => {
+    client.socket.end(Buffer.concat([...last, closeFrame(1000)]))
+    return outcome()
+  }
+  return { app, client, leave, outcome }
+}
+
+const silent = (unhandled: number) => ({ logged: [], tracked: [], unhandled })
+const reported = (callback: string, unhandled: number) =>
+  ({ logged: [callback], tracked: [callback], unhandled })
+
+interface Case {
+  readonly build: (work: (ws: any) => Promise<void>) => Handler
+  readonly trigger?: Buffer
+  /** 1 if the callback handles a message of the client. */
+  readonly own: number
+}
+
+const CALLBACKS: Record<string, Case> = {
+  init: { build: (work) => ({ init: (_args, ws) => work(ws) }), own: 0 },
+  guard: {
+    build: (work) => ({ guard: (_message: unknown, _state: unknown, ws: unknown) => work(ws) }),
+    trigger: text('1'),
+    own: 1
+  },
+  handleIn: {
+    build: (work) => ({ handleIn: (_message, _state, ws) => work(ws) }), trigger: text('1'), own: 1
+  },
+  handleControl: {
+    build: (work) => ({ handleControl: (_frame, _state, ws) => work(ws) }),
+    trigger: frame(9),
+    own: 0
+  },
+  handleInfo: {
+    build: (work) => ({
+      init (_args, ws) { ws.post('load') },
+      handleInfo: (_info: unknown, _state: unknown, ws: unknown) => work(ws)
+    }),
+    own: 0
+  }
+}
+
+for (const [callback, { build, trigger = Buffer.alloc(0), own }] of Object.entries(CALLBACKS)) {
+  void t.test(`an abort of ${callback} is not reported`, async (t) => {
+    for (const work of [wait, load]) {
+      const { app, leave } = await start(t, { handleIn () {}, ...build(work) })
+      t.strictSame(await leave(trigger), silent(own), work.name)
+      const { callbacks } = app.websock.stats().routes['/']!
+      t.strictSame(Object.values(callbacks).filter(({ failures }) => failures > 0), [])
+    }
+  })
+
+  void t.test(`an abort of ${callback} drops a queued message, and is then reported`, async (t) => {
+    const handled: unknown[] = []
+    const handleIn = (message: unknown): void => { handled.push(message) }
+    const { leave } = await start(t, { handleIn, ...build(wait) })
+    t.strictSame(await leave(trigger, text('2')), reported(callback, own + 1))
+    t.strictSame(handled, [])
+  })
+}
+
+void t.test('an abort by a kick is not reported', async (t) => {
+  let kick = (): void => {}
+  const { client, leave } = await start(t, {
+    handleIn (_message, _state, ws) {
+      kick = () => ws.close(4000)
+      return wait(ws)
+    }
+  })
+  await client.send(text('1'), text('2'))
+  kick()
+  t.strictSame(await leave(), silent(1), 'the kick has dropped the second message')
+})
+
+void t.test('a queued message that starts with an aborted signal is reported', async (t) => {
+  const { leave } = await start(t, {
+    handleIn: (number, _state, ws) => number === 1 ? wait(ws).catch(() => {}) : wait(ws)
+  })
+  t.strictSame(await leave(text('1'), text('2')), reported('handleIn', 1))
+})
+
+void t.test('an abort in terminate is reported', async (t) => {
+  const { leave } = await start(t, { handleIn () {}, terminate: (_reason, _state, ws) => wait(ws) })
+  t.strictSame(await leave(), reported('terminate', 0))
+})
+
+const OTHER_ERRORS: Record<string, (cause: unknown) => unknown> = {
+  'an error that wraps the abort': (cause) => new Error('the order is not recorded', { cause }),
+  'the app\'s own abort': () => AbortSignal.abort().reason,
+  null: () => null
+}
+
+for (const [name, createError] of Object.entries(OTHER_ERRORS)) {
+  void t.test(`${name} is still reported`, async (t) => {
+    const { leave } = await start(t, {
+      handleIn: (_message, _state, ws) => load(ws).catch((cause) => { throw createError(cause) })
+    })
+    t.strictSame(await leave(text('1')), reported('handleIn', 0))
+  })
+}
+
+void t.test('an abort on the open connection of a shutdown closes with 1011', async (t) => {
+  const polling = gate()
+  let signal!: AbortSignal
+  const { app, logs } = await startUntyped(t, {
+    schema: { websocket: { receive: {} } },
+    websocketHandler: {
+      init (_args, ws) {
+        signal = ws.signal
+        ws.run(() => polling.opened)
+      },
+      handleIn: (_message, _state, ws) => wait(ws)
+    }
+  }, { websock: { ...PATIENT, shutdownMessages: 'finish' } })
+  const client = await connectManually(t, app, {}, `/?${TOKEN}`)
+  void app.websock.drain()
+  await client.send(text(TOKEN))
+  await until(() => signal.aborted)
+  await client.send(text('1'))
+  polling.open()
+  t.equal(client.closeCode, 1011)
+  const errors = logs.filter(({ level }) => level >= 50)
+  t.strictSame(errors.map(({ callback }) => callback), ['handleIn'])
+})
+
+// ── calls and requests
+
+void t.test('an abort of a call is not reported', async (t) => {
+  const search = createProcedure().query({ handler: (_input, { ws }) => load(ws!) })
+  const { leave } = await start(t, { handleIn () {}, procedures: { search } })
+  t.strictSame(await leave(text('{"$call":"search","ref":1}')), silent(0))
+})
+
+function startRequests (t: Test) {
+  const get = (_message: unknown, _state: unknown, ws: any) => wait(ws)
+  const receive = { type: 'object', properties: { event: { const: 'get' } }, required: ['event'] }
+  return start(t, { on: { event: { get } } }, {}, { receive, replies: { get: { type: 'null' } } })
+}
+
+const request = (ref: number): Buffer => text(JSON.stringify({ event: 'get', ref }))
+
+void t.test('an aborted request gets its error reply, and is not reported', async (t) => {
+  const { client, outcome } = await startRequests(t)
+  client.socket.end(request(1))
+  t.strictSame(await outcome(), silent(0))
+  t.hasStrict(JSON.parse(String(client.frames()[0]?.payload)), { error: { statusCode: 500 } })
+})
+
+void t.test('a queued request that starts with an aborted signal is reported', async (t) => {
+  const { leave } = await startRequests(t)
+  t.strictSame(await leave(request(1), request(2)), reported('handleIn', 0))
+})
