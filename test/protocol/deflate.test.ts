@@ -1,10 +1,12 @@
 import { deflateRawSync } from 'node:zlib'
 import t from 'tap'
+import * as ws from 'ws'
 import { pingFrame } from '../../src/index.ts'
 import {
   deflateMessage, inflateMessage, negotiateDeflate
 } from '../../src/server/protocol/deflate.ts'
 import { connect } from '../helpers/client.ts'
+import { FUZZ_SEED, pick, randomFrom } from '../helpers/random.ts'
 import { closeFrame, connectRaw, handshake, text } from '../helpers/raw.ts'
 import { startRoute, startServer } from '../helpers/server.ts'
 
@@ -22,6 +24,12 @@ void t.test('negotiation picks the first acceptable offer (RFC 7692)', async (t)
       `${accepted}; server_max_window_bits=9`,
       9
     ],
+    [
+      'permessage-deflate; server_max_window_bits="1\\0"',
+      `${accepted}; server_max_window_bits=10`,
+      10
+    ],
+    ['x-other; name="a\\b", permessage-deflate', accepted, 15],
     ['permessage-deflate; server_max_window_bits=7', undefined],
     ['permessage-deflate; server_max_window_bits=16', undefined],
     ['permessage-deflate; server_max_window_bits', undefined],
@@ -45,6 +53,30 @@ void t.test('negotiation reports a malformed header', async (t) => {
     'permessage-deflate;', 'permessage-deflate; =', 'permessage-deflate; a="b', 'a b',
     'permessage-deflate; a="b c"', 'permessage-deflate=1'
   ]) t.equal(negotiateDeflate(offer), 'malformed', JSON.stringify(offer))
+})
+
+void t.test('a parameter\'s value is malformed exactly if ws finds it so', async (t) => {
+  const { parse } = (ws as any).extension
+  const random = randomFrom(FUZZ_SEED)
+  const characters = ['a', '1', '\\', '\\', '"', ' ', '(']
+  const differences: string[] = []
+  const verdicts = new Set<boolean>()
+  for (let run = 0; run < 2000; run++) {
+    const value = Array.from({ length: random(5) }, () => pick(random, characters)).join('')
+    // After a closing quote, ws ignores further characters of a token.
+    if (/(?<!\\)"/.test(value)) continue
+    const offer = `x-other; name="${value}"`
+    let isValid = true
+    try {
+      parse(offer)
+    } catch {
+      isValid = false
+    }
+    verdicts.add(isValid)
+    if (isValid === (negotiateDeflate(offer) === 'malformed')) differences.push(offer)
+  }
+  t.equal(verdicts.size, 2, 'some are valid, and some are not')
+  t.strictSame(differences, [])
 })
 
 void t.test('a message survives compression with every window size', async (t) => {

@@ -230,3 +230,13 @@ void t.test('rejects a second Host header in any letter case', async (t) => {
     t.equal(client.status, 400, name)
   }
 })
+
+void t.test('a Content-Length of zero is no body, however it is written', async (t) => {
+  const { port } = await start(t)
+  for (const [length, status] of [['0', 101], ['00', 101], ['01', 400]] as const) {
+    const client = await connectRaw(t, port)
+    client.write(`${handshake('/ws', { 'Content-Length': length })}${'x'.repeat(Number(length))}`)
+    await client.until(({ text }) => text.includes('\r\n\r\n'))
+    t.equal(client.status, status, length)
+  }
+})

@@ -27,11 +27,14 @@ export type Inflated = Buffer | 'too big' | 'invalid'
 /** The bytes that end every zlib flush. The sender strips them (RFC 7692 §7.2.1). */
 const TAIL = Buffer.from([0, 0, 0xff, 0xff])
 
+const TOKEN_CHARACTER = /[!#$%&'*+\-.^_`|~0-9A-Za-z]/.source
 /** Matches a token (RFC 9110 §5.6.2). */
-export const TOKEN = /[!#$%&'*+\-.^_`|~0-9A-Za-z]+/.source
-/** Matches `name` or `name=value` (RFC 6455 §9.1), and captures name, quote and value. */
+export const TOKEN = `${TOKEN_CHARACTER}+`
+/** Matches a token in quotes, in which a backslash may precede any character (RFC 6455 §9.1). */
+const QUOTED_TOKEN = `"(?:\\\\?${TOKEN_CHARACTER})+"`
+/** Matches `name` or `name=value` (RFC 6455 §9.1), and captures both. */
 const PARAMETER = new RegExp(
-  `^[\\t ]*(${TOKEN})[\\t ]*(?:=[\\t ]*("?)(${TOKEN})\\2[\\t ]*)?$`
+  `^[\\t ]*(${TOKEN})[\\t ]*(?:=[\\t ]*(${TOKEN}|${QUOTED_TOKEN})[\\t ]*)?$`
 )
 
 type OfferParameters = ReadonlyMap<string, string | undefined>
@@ -49,7 +52,7 @@ export function negotiateDeflate (
     // RFC 9110 §5.6.1.2: a recipient ignores empty elements.
     if (/^[\t ]*$/.test(offer)) continue
     const [name, ...parts] = offer.split(';').map((part) => PARAMETER.exec(part))
-    if (name?.[1] === undefined || name[3] !== undefined || parts.includes(null)) return 'malformed'
+    if (name?.[1] === undefined || name[2] !== undefined || parts.includes(null)) return 'malformed'
     if (name[1] === 'permessage-deflate') agreement ??= acceptOffer(parts as RegExpExecArray[])
   }
   return agreement
@@ -58,7 +61,7 @@ export function negotiateDeflate (
 /** Accepts an offer, or returns undefined if it must be declined (RFC 7692 §5.1, §7.1). */
 function acceptOffer (parts: readonly RegExpExecArray[]): DeflateAgreement | undefined {
   const parameters: OfferParameters =
-    new Map(parts.map(([, name, , value]) => [name as string, value]))
+    new Map(parts.map(([, name, value]) => [name as string, value?.replace(/["\\]/g, '')]))
   // A parameter must not appear twice.
   if (parameters.size < parts.length) return undefined
   for (const [name, value] of parameters) if (!isValidParameter(name, value)) return undefined

@@ -96,7 +96,8 @@ export function checkHandshake (
   }
   if (httpVersion !== '1.1') return new FST_WEBSOCK_BAD_HANDSHAKE('HTTP must be 1.1')
   // Node passes on everything after the headers, so a body would be parsed as frames.
-  if (headers['transfer-encoding'] !== undefined || (headers['content-length'] ?? '0') !== '0') {
+  const hasNoLength = /^0+$/.test(headers['content-length'] ?? '0')
+  if (headers['transfer-encoding'] !== undefined || !hasNoLength) {
     return new FST_WEBSOCK_BAD_HANDSHAKE('there must be no body')
   }
   return checkOrigin(request, headers.origin, options.checkOrigin)
