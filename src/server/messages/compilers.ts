@@ -26,6 +26,8 @@ export interface MessageCompilers {
   readonly isJsonSchema: (schema: object) => boolean
   /** False when the route uses Fastify's default validator, which only knows JSON Schema. */
   readonly hasCustomValidator: boolean
+  /** True when the app has set a serializer compiler, whose output may have any form. */
+  readonly hasCustomSerializer: boolean
   /** Prepares a schema for resolving its references, including those to shared schemas. */
   readonly locate: (schema: object) => Located
   /** Is shown the values that a JSON Schema's serializer may not write as they are. */
@@ -34,4 +36,6 @@ export interface MessageCompilers {
   readonly onOverwrite?: OnOverwrite
   /** Called when a validator that should strip a message has returned no copy of it. */
   readonly onUncopied?: (message: unknown) => void
+  /** Called when the serializer has turned a message that is a string into an object. */
+  readonly onStringAsObject?: () => void
 }

@@ -8,6 +8,9 @@ import { isLibrarySchema } from './subschemas.ts'
 
 type Serialize = (message: unknown) => string
 
+/** The remedy for a message that the app has serialized itself. */
+export const STRINGIFY_HINT = 'Pass the message itself, without JSON.stringify'
+
 /**
  * Builds the function that writes a message as JSON, with only the properties that the schema
  * declares.

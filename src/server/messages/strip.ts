@@ -19,7 +19,11 @@ export function buildStrip (
 ): (message: unknown) => unknown {
   if (compilers.isJsonSchema(schema)) {
     const serialize = buildSerialize(schema, compilers)
-    return (message) => restore(JSON.parse(serialize(withPlaceholders(message))), message)
+    return (message) => {
+      const json = serialize(withPlaceholders(message))
+      if (typeof message === 'string' && json[0] === '{') compilers.onStringAsObject?.()
+      return restore(JSON.parse(json), message)
+    }
   }
   // The JSON serializer for zod encodes, whereas a validator would decode.
   if (hasZodCodec(schema)) return buildZodEncode(schema)
