@@ -1,0 +1,144 @@
+import type { ChildProcess } from 'node:child_process'
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import type { Test } from 'tap'
+import { pass } from '../connection/shutdown-helpers.ts'
+import { refused, type Client } from '../helpers/client.ts'
+import { until } from '../helpers/until.ts'
+import { test } from '../pubsub/frozen-clock.ts'
+import { startPlugin } from './helpers.ts'
+import { connectAsAnn, FLOOD_BYTES, isAuthorized, untilStalled } from './stalled-client.ts'
+
+const ECHO = 'process.stdin.pipe(process.stdout)'
+/** Prints its pid, and neither reads its input nor ends. */
+const IDLE = 'console.log(String(process.pid)); setInterval(() => {}, 1000)'
+
+/** Prints its pid, and floods the stream after its first input. */
+const floodOf = (stream: string): string => `console.log(String(process.pid))
+  process.stdin.once('data', () => {
+    process.${stream}.write(Buffer.alloc(${FLOOD_BYTES}))
+    process.stdin.destroy()
+  })`
+
+/** Serves a script of Node. */
+async function start (t: Test, script: string, command = process.execPath) {
+  const options = { isAuthorized, command, args: ['-e', script] }
+  const server = await startPlugin(t, 'recipes/process-output', { options })
+  return { ...server, open: () => connectAsAnn(t, server.url('/ws/process')) }
+}
+
+/** For a script that prints its pid. */
+async function startRunning (t: Test, script: string) {
+  const server = await start(t, script)
+  const client = await server.open()
+  const pid = Number(String(await client.next()))
+  return { ...server, client, untilKilled: () => until(() => !isRunning(pid)) }
+}
+
+async function startWithStalledClient (t: Test, stream = 'stdout') {
+  const running = await startRunning(t, floodOf(stream))
+  running.client.socket.pause()
+  running.client.send('go')
+  await untilStalled(running)
+  return running
+}
+
+function isRunning (pid: number): boolean {
+  try {
+    return process.kill(pid, 0)
+  } catch {
+    return false
+  }
+}
+
+const outputOf = ({ received }: Client): string => Buffer.concat(received as Buffer[]).toString()
+
+test('rejects a stranger', async (t) => {
+  const { url } = await start(t, ECHO)
+  t.equal((await refused(url('/ws/process'))).status, 401)
+})
+
+test('writes early messages to the process in order', async (t) => {
+  const client = await (await start(t, ECHO)).open()
+  client.send('one ')
+  client.send(Buffer.from('two'))
+  await until(() => outputOf(client).length === 7)
+  t.equal(outputOf(client), 'one two')
+})
+
+test('the process does not inherit the environment', async (t) => {
+  process.env['RECIPE_SECRET'] = 'secret'
+  t.teardown(() => { delete process.env['RECIPE_SECRET'] })
+  const client = await (await start(t, 'console.log(typeof process.env.RECIPE_SECRET)')).open()
+  t.strictSame(await client.closed, { code: 1000, reason: 'exit 0' })
+  t.equal(outputOf(client), 'undefined\n')
+})
+
+test('a process that fails gives its output, and then 4000', async (t) => {
+  const client = await (await start(t, 'console.error("failed"); process.exitCode = 3')).open()
+  t.strictSame(await client.closed, { code: 4000, reason: 'exit 3' })
+  t.equal(outputOf(client), 'failed\n')
+})
+
+test('a missing command gives 1011, and one log entry', async (t) => {
+  const { open, logs } = await start(t, '', `${process.execPath}-missing`)
+  t.equal((await (await open()).closed).code, 1011)
+  t.strictSame(logs.map(({ err }) => err?.code), ['ENOENT'])
+})
+
+test('discards messages once the process has closed its input', async (t) => {
+  const { client, untilKilled, logs } =
+    await startRunning(t, `require('node:fs').closeSync(0); ${IDLE}`)
+  client.send('one')
+  client.send('two')
+  client.close(1000)
+  await untilKilled()
+  t.strictSame(logs, [])
+})
+
+for (const stream of ['stdout', 'stderr']) {
+  test(`a client that stalls gets the whole ${stream}`, async (t) => {
+    const { client, logs } = await startWithStalledClient(t, stream)
+    client.socket.resume()
+    t.equal((await client.closed).code, 1000)
+    t.equal(Buffer.concat(client.received.slice(1) as Buffer[]).length, FLOOD_BYTES)
+    t.strictSame(logs, [])
+  })
+}
+
+test('a stalled client that drops kills the process', async (t) => {
+  const { client, untilKilled, logs } = await startWithStalledClient(t)
+  client.socket.terminate()
+  await untilKilled()
+  t.strictSame(logs, [])
+})
+
+test('a client that leaves kills a process that does not read its input', async (t) => {
+  const { client, untilKilled, logs } = await startRunning(t, IDLE)
+  client.send(Buffer.alloc(900_000))
+  client.close(1000)
+  await untilKilled()
+  t.strictSame(logs, [])
+})
+
+test('a client that leaves immediately kills the process', async (t) => {
+  const children: ChildProcess[] = []
+  const collect = (message: any) => children.push(message.process)
+  subscribe('child_process', collect)
+  t.teardown(() => unsubscribe('child_process', collect))
+  const { open, logs } = await start(t, IDLE)
+  const client = await open()
+  client.socket.terminate()
+  await until(() => children.some(({ signalCode }) => signalCode === 'SIGKILL'))
+  t.strictSame(logs, [])
+})
+
+test('app.close() kills the process of a stalled client after one second', async (t, clock) => {
+  const { app, client, untilKilled, logs } = await startWithStalledClient(t)
+  const closed = app.close()
+  await pass(clock, 1100)
+  await untilKilled()
+  client.socket.resume()
+  t.equal((await client.closed).code, 1012)
+  await clock.runUntilSettled(closed)
+  t.strictSame(logs, [])
+})
