@@ -1,5 +1,4 @@
-// Runs the route of "Waiting for `handleInfo`" in the guide on background jobs, and the changes to
-// it that the guide warns of.
+// Runs the route of the recipe, and the changes to it that the recipe warns of.
 import { EventEmitter, once } from 'node:events'
 import { setImmediate as turn } from 'node:timers/promises'
 import { compileFunction } from 'node:vm'
@@ -7,14 +6,14 @@ import { transformSync } from 'esbuild'
 import { Type } from 'typebox'
 import { typed, type WebsocketOptions } from '../../src/index.ts'
 import { pass } from '../connection/shutdown-helpers.ts'
-import { findCodeBlock } from '../example/helpers.ts'
+import { findCodeBlock } from './helpers.ts'
 import { connectManually } from '../helpers/manual-link.ts'
 import { closeFrame, text } from '../helpers/raw.ts'
 import { startUntyped, type Teardown, type UntypedRoute } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 import { test } from '../pubsub/frozen-clock.ts'
 
-const BLOCK = findCodeBlock('docs/guides/background-jobs.md', 'producer')
+const BLOCK = findCodeBlock('example/recipes/paced-infos.md', 'producer')
 const POST = 'ws.post({ lines, producer })'
 const WAIT_FOR_NEXT = "await once(producer, 'next', { signal })"
 const ASK_FOR_NEXT = "void ws.drained().then(() => producer.emit('next'))"
@@ -112,7 +111,7 @@ test("with infoOverflow: 'drop', a dropped info stops the task", async (t) => {
 })
 
 interface Variant {
-  /** Replaces a statement of the guide's code. */
+  /** Replaces a statement of the recipe's code. */
   readonly edit?: readonly [statement: string, replacement: string]
   readonly options?: WebsocketOptions
   readonly beforeHighlight?: () => Promise<void>
@@ -168,10 +167,10 @@ async function startLog (t: Teardown, { edit, options = {}, beforeHighlight = tu
   return { app, logs, client, seen, received }
 }
 
-/** Returns the route options of the guide. `declared` implements the functions that it declares. */
+/** Returns the route options of the recipe. `declared` implements its declared functions. */
 function evaluateRoute (edit: Variant['edit'], declared: object): UntypedRoute {
   const [statement, replacement] = edit ?? ['', '']
-  if (!BLOCK.includes(statement)) throw new Error(`The guide no longer has: ${statement}`)
+  if (!BLOCK.includes(statement)) throw new Error(`The recipe no longer has: ${statement}`)
   const source = BLOCK.replace(statement, replacement)
     .replaceAll(/^import .*$/gm, '')
     .replace("app.get('/log', ", 'return (')

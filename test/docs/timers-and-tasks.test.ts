@@ -1,0 +1,91 @@
+// Runs the routes of the guide on background jobs.
+import type { Test } from 'tap'
+import { pass } from '../connection/shutdown-helpers.ts'
+import { connect } from '../helpers/client.ts'
+import { startServer } from '../helpers/server.ts'
+import { turns, until } from '../helpers/until.ts'
+import { test } from '../pubsub/frozen-clock.ts'
+import { runBlock } from './run-block.ts'
+
+const PAGE = 'docs/guides/background-jobs.md'
+
+async function startRoute (t: Test, path: string, scope: object = {}, modules = {}) {
+  const server = await startServer(t, (app) => runBlock(PAGE, path, { app, ...scope }, modules), {
+    websock: { heartbeatIntervalMs: 0 }
+  })
+  const stats = () => server.app.websock.stats().routes[path]
+  return { ...server, stats, client: await connect(t, server.url(path)) }
+}
+
+test('each message resets the timeout', async (t, clock) => {
+  const { client, stats } = await startRoute(t, '/support')
+  for (const count of [1, 2]) {
+    await clock.advance(59_000)
+    client.send('hello')
+    await until(() => stats()?.messagesReceived === count)
+  }
+  await clock.advance(59_000)
+  t.equal(stats()?.messagesSent, 0)
+  await clock.advance(1000)
+  t.equal(await client.next(), 'Are you still there?')
+  await clock.advance(120_000)
+  t.equal(stats()?.messagesSent, 1)
+})
+
+test('the timeout does not delay a shutdown', async (t, clock) => {
+  const { app, client, logs } = await startRoute(t, '/support')
+  const closed = app.close()
+  t.equal((await client.closed).code, 1012)
+  await clock.runUntilSettled(closed)
+  t.strictSame([client.received, logs], [[], []])
+})
+
+/** Settles after `ms` on the frozen clock, or rejects when the signal is aborted. */
+function delay (ms: number, _value: undefined, { signal }: { signal: AbortSignal }): Promise<void> {
+  return new Promise((resolve, reject) => {
+    setTimeout(resolve, ms)
+    signal.addEventListener('abort', () => reject(signal.reason))
+  })
+}
+
+/** Each fetch takes a second. */
+async function startNews (t: Test, read = (): string => 'news') {
+  const signals: AbortSignal[] = []
+  async function fetch (_url: string, { signal }: { signal: AbortSignal }): Promise<object> {
+    signals.push(signal)
+    await delay(1000, undefined, { signal })
+    return { text: async () => read() }
+  }
+  const modules = { 'node:timers/promises': { setTimeout: delay } }
+  return { ...await startRoute(t, '/news', { fetch }, modules), signals }
+}
+
+test('the task polls until its client leaves, and logs nothing', async (t, clock) => {
+  const { client, signals, logs } = await startNews(t)
+  for (const ms of [1000, 6000]) {
+    await clock.advance(ms)
+    t.equal(await client.next(), 'news')
+  }
+  await clock.advance(5500)
+  client.socket.terminate()
+  await until(() => signals[2]?.aborted === true)
+  await clock.advance(60_000)
+  t.strictSame([signals.length, logs], [3, []])
+})
+
+test('a failed poll is logged, and closes the connection with 1011', async (t, clock) => {
+  const { client, logs } = await startNews(t, () => { throw new Error('unavailable') })
+  await clock.advance(1000)
+  t.equal((await client.closed).code, 1011)
+  t.strictSame(logs.map(({ err }) => err?.message), ['unavailable'])
+})
+
+test('a shutdown ends the polling after one second', async (t, clock) => {
+  const { app, client, logs } = await startNews(t)
+  const closed = app.close()
+  await turns()
+  await pass(clock, 1100)
+  t.equal((await client.closed).code, 1012)
+  await clock.runUntilSettled(closed)
+  t.strictSame(logs, [])
+})
