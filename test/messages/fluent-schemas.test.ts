@@ -73,6 +73,60 @@ void t.test('a compiler gets one object for a builder in several places', async 
   t.equal(compiled.size, 1)
 })
 
+void t.test('an Ajv of the app accepts a builder with a nested id in two routes', async (t) => {
+  const Post = S.object().prop('author', S.raw({ $id: 'Author', type: 'string' }))
+  const route = { schema: { websocket: { receive: Post } }, websocketHandler: { handleIn () {} } }
+  const compiled = new Set<object>()
+  await startServer(t, (app) => {
+    const ajv = new Ajv()
+    app.setValidatorCompiler<object>(({ schema }) => {
+      if (JSON.stringify(schema).includes('Author')) compiled.add(schema)
+      return ajv.compile(schema)
+    })
+    addUntyped(app, { '/first': route, '/second': route })
+  })
+  t.equal(compiled.size, 1)
+})
+
+// The serializer writes `type: 'object'` into a field that has no type.
+const untyped = S.raw({ additionalProperties: true })
+const typed = S.anyOf([S.object().additionalProperties(true), S.null()])
+const NOTES = {
+  'has no id': () => S.object().prop('meta', untyped),
+  'has an id, and a type for each field': () => S.object().id('Note').prop('meta', typed)
+}
+
+for (const [name, buildNote] of Object.entries(NOTES)) {
+  void t.test(`sending a builder makes no other route stricter if it ${name}`, async (t) => {
+    const Note = buildNote()
+    const procedures = {
+      read: procedure.query({ output: Note, handler: () => ({}) }),
+      write: procedure.mutation({ input: Note, handler: () => 'accepted' })
+    }
+    const { app, url } = await startServer(t, (app) => addUntyped(app, {
+      '/feed': { schema: { websocket: { send: Note } }, websocketHandler: { procedures } },
+      '/notes': {
+        schema: { websocket: { receive: Note } },
+        websocketHandler: { handleIn: (_note, _state, ws) => ws.push('accepted') }
+      }
+    }), { fastify: { ajv: { customOptions: { strictTypes: false } } } })
+    const client = await connect(t, url('/notes'))
+    t.equal(await client.ask('{"meta":null}'), 'accepted')
+    const caller: any = createCaller(procedures, { server: app })
+    t.equal(await caller.write({ meta: null }), 'accepted')
+  })
+}
+
+void t.test('an extended `output` converts null, unless the field is nullable', async (t) => {
+  const output = S.object()
+    .prop('age', S.integer())
+    .prop('city', S.anyOf([S.string(), S.null()]))
+    .extend(Named)
+  const handler = () => ({ name: null, age: null, city: null })
+  const { peer } = await start(t, { read: procedure.query({ output, handler }) })
+  t.strictSame((await peer.ask('read')).result, { name: '', age: 0, city: null })
+})
+
 for (const [name, User] of Object.entries(BUILDERS)) {
   void t.test(`${name} validates and strips in procedures`, async (t) => {
     const { peer, logs } = await start(t, proceduresWith(User))
