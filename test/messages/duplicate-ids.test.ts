@@ -52,6 +52,8 @@ const AMBIGUOUS: Record<string, Case> = {
   errors: [join({ errors: { TAKEN: union(Me, reference) } }), Person],
   'a spread beside a reference': [messages({ send: union(Me, reference) }), Person],
   'a spread as the whole schema': [join({ input: Me }), Person],
+  'a copy that adds a missing type':
+    [join({ input: { $id: 'Person', type: 'object' } }), { $id: 'Person' }],
   'an extended builder':
     [join({ input: S.object().prop('age', S.integer()).extend(FluentPerson) }), FluentPerson],
   'two shared schemas that contain them': [
@@ -99,6 +101,8 @@ const UNAMBIGUOUS: Record<string, Case> = {
   })],
   'another order of keywords': [join({ input: { properties, ...keywords } }), Person],
   'another example': [join({ output: { ...Person, example: {} } }), Person],
+  'a read-only copy': [join({ output: { ...Person, readOnly: true } }), Person],
+  'a write-only copy': [join({ input: { ...Person, writeOnly: true } }), Person],
   'a shared schema that Ajv edits': [join({ input: Code }), Code],
   'the shared schema itself': [join({ input: Person }), Person],
   'the shared builder itself': [join({ input: FluentPerson }), FluentPerson],
