@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import fs from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
+import { mock } from 'node:test'
 import t, { type Test } from 'tap'
 import { localEngine } from '../../src/engines/local-engine.ts'
 import { createFolder } from '../helpers/brokers.ts'
@@ -12,6 +13,9 @@ import { skipWithoutLocal as skip } from './local-nodes.ts'
 void t.test('sockets of dead peers on a read-only disk are logged once, and deleted later', {
   skip
 }, async (t) => {
+  // The engine retries the deletion every second, and logs it once more after it has connected.
+  mock.timers.enable({ apis: ['setInterval'] })
+  t.teardown(() => mock.timers.reset())
   const folder = createFolder(t)
   const sockets = ['a', 'b'].map((digit) => join(folder, digit.repeat(16)))
   for (const path of sockets) await createDeadSocket(path)
@@ -27,6 +31,7 @@ void t.test('sockets of dead peers on a read-only disk are logged once, and dele
   t.match(problems[0]?.err?.message, /cannot be deleted.*EROFS/)
 
   makeWritable()
+  mock.timers.tick(1_000)
   await until(() => !sockets.some((path) => fs.existsSync(path)), 'the sockets are deleted')
 })
 

@@ -31,13 +31,15 @@ async function isKnown (log: Required<EngineLog>, number: number, keep = DAY): P
   return added?.isNew === false
 }
 
-/** Rewrites the index as if its marks had been added earlier. */
+/** Rewrites the index as if all its marks had been added `ms` ago, by the clock of Redis. */
 async function ageIndex (admin: RedisAdmin, ms: number): Promise<void> {
   await admin.ask('EVAL', `
     local entries = redis.call('XRANGE', KEYS[1], '-', '+')
     redis.call('DEL', KEYS[1])
+    local time = redis.call('TIME')
+    local addedAt = string.format('%.0f', time[1] * 1000000 + time[2] - ${ms * 1000})
     for _, entry in ipairs(entries) do
-      entry[2][4] = string.format('%.0f', entry[2][4] - ${ms * 1000})
+      entry[2][4] = addedAt
       redis.call('XADD', KEYS[1], entry[1], unpack(entry[2]))
     end`, '1', INDEX_KEY)
 }

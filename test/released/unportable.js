@@ -51,6 +51,18 @@ module.exports = {
     'replace closes a connection on an older node and resolves with false': REPLACE,
     'replace resolves with false for a node that no longer exists': REPLACE
   },
+  'test/engines/local-read-only.test.ts': {
+    'sockets of dead peers on a read-only disk are logged once, and deleted later': {
+      releases: ['1.0.2', '1.0.3', '1.0.4'],
+      reason: 'its count of log entries races a retry after 1 s'
+    }
+  },
+  'test/engines/redis-ids.test.ts': {
+    'an id is remembered for two minutes, however many follow it': {
+      releases: ['1.0.2', '1.0.3', '1.0.4'],
+      reason: '5,900 appends race the 30 s that are left of those two minutes'
+    }
+  },
   'test/plugin/registration.test.ts': {
     'routes work beside a second copy of the library in the process': {
       releases: ['0.2.0', '0.3.0'],
