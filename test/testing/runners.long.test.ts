@@ -66,7 +66,7 @@ async function writeSuite (t: Test, runner: string, tick: string, imports: strin
 
 /** Returns 11 tests that pass, and one that fails with a transcript. */
 function buildSuite (runner: string, tick: string): string {
-  const row = GUIDE.split('\n').find((line) => line.startsWith(`| ${runner} |`))
+  const row = REFERENCE.split('\n').find((line) => line.startsWith(`| ${runner} |`))
   assert.ok(row !== undefined && REFERENCE.includes(`\`${tick}\``))
   const [, install, , restore] = row.split('`')
   const integration = blockOf(GUIDE, 'Integration tests with `connect`')
