@@ -8,6 +8,7 @@ import * as v from 'valibot'
 import { WebSocket } from 'ws'
 import { z } from 'zod'
 import { connect as connectClient, createApi } from '../../src/client/index.ts'
+import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { connect, refused } from '../helpers/client.ts'
 import { addUntyped, startServer, startUntyped } from '../helpers/server.ts'
 import { gate } from '../helpers/until.ts'
@@ -264,4 +265,72 @@ void t.test('`addSchema` loses the refinements of a schema', async (t) => {
     app.addSchema(Type.Refine(Type.String({ $id: 'TextFile' }), () => false))
   })
   t.notOk('~refine' in (app.getSchema('TextFile') as object))
+})
+
+void t.test('the route in plain JSON Schema validates and strips', async (t) => {
+  const [, section = ''] = readPage('docs/guides/validation.md').split('## Plain JSON Schema')
+  const [, block = ''] = /```ts app\n([^]*?)```/.exec(section) ?? []
+  // eslint-disable-next-line no-new-func -- the code is that of the guide
+  const declareRoute = new Function('app', transformSync(block, { loader: 'ts' }).code)
+  const { url } = await startServer(t, (app) => declareRoute(app))
+  const client = await connect(t, url('/notes'))
+  t.strictSame(await client.askJson({ text: 'Hello', isAdmin: true }), { text: 'Hello' })
+  client.send({ text: 1 })
+  t.equal((await client.closed).code, 1008)
+})
+
+void t.test('`handleInvalid` gets one error, even with `allErrors`', async (t) => {
+  const receive = Type.Object({ nick: Type.String(), age: Type.Integer() })
+  const { url } = await startUntyped(t, {
+    schema: { websocket: { receive } },
+    websocketHandler: {
+      handleIn () {},
+      handleInvalid: ({ error }, _state, ws) => ws.push(error.message)
+    }
+  }, { fastify: { ajv: { customOptions: { allErrors: true } } } })
+  const client = await connect(t, url('/'))
+  const message = String(await client.ask({ nick: 1, age: 'old' }))
+  t.strictSame(message.match(/nick|age(?= must)/g), ['nick'])
+})
+
+void t.test('an `info` schema validates only the infos of another node', async (t) => {
+  const network = new MemoryNetwork()
+  const options = () => ({ websock: { engine: network.createEngine() } })
+  const other = await startServer(t, () => {}, options())
+  const { app, url } = await startUntyped(t, {
+    schema: { websocket: { info: Type.Number() } },
+    websocketHandler: {
+      init (_args, ws) {
+        ws.subscribe('numbers')
+        ws.post('posted')
+      },
+      handleInfo: (info: unknown, _state: unknown, ws: any) => ws.push(String(info))
+    }
+  }, options())
+  const client = await connect(t, url('/'))
+  t.equal(await client.next(), 'posted')
+  await app.websock.subscriptionReady('numbers')
+  app.websock.publish('numbers', 'published here')
+  t.equal(await client.next(), 'published here')
+  other.app.websock.publish('numbers', 'published elsewhere')
+  other.app.websock.publish('numbers', 1)
+  t.equal(await client.next(), '1')
+})
+
+void t.test('the plugin wraps the refinement of a zod schema in place', async (t) => {
+  const receive = z.string().refine((text) => text !== '')
+  const readCallback = (): unknown => (receive.def.checks?.[0]?._zod.def as any).fn
+  const declared = readCallback()
+  const { url } = await startServer(t, (app) => {
+    app.setValidatorCompiler(zodProvider.validatorCompiler)
+    addUntyped(app, {
+      '/': {
+        schema: { websocket: { receive } },
+        websocketHandler: { handleIn: (text, _state, ws) => ws.push(text) }
+      }
+    })
+  })
+  t.equal(await (await connect(t, url('/'))).ask('"a"'), 'a')
+  t.not(readCallback(), declared)
+  t.strictSame(['a', ''].map((text) => receive.safeParse(text).success), [true, false])
 })
