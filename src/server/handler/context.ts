@@ -47,7 +47,10 @@ interface BaseContext<in Send, in Info, out Answer>
   readonly server: FastifyInstance
   /** A child of the request's logger that adds the connection id to each entry. */
   readonly log: FastifyBaseLogger
-  /** Aborted when the connection starts to close. */
+  /**
+   * Aborted when the connection starts to close. Pass it to reads, but never to a write that must
+   * finish. The messages that are queued behind an aborted callback are dropped.
+   */
   readonly signal: AbortSignal
   /** The subprotocol negotiated in the handshake, or null. */
   readonly subprotocol: string | null
