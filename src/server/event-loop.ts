@@ -30,6 +30,9 @@ const { setImmediate } = globalThis
 /** How long a loop that calls `yieldIfDue` may run before it yields to the event loop. */
 const TIME_SLICE_MS = 5
 
+/** More calls of `yieldIfRetrying` than this in one turn count as a loop. */
+const MAX_FAILURES_PER_TURN = 10_000
+
 /** The interval of the timer that detects stalls. */
 const STALL_CHECK_MS = 200
 /** If that timer is late by less than this, the process is busy, not stalled. */
@@ -49,6 +52,7 @@ export class EventLoop {
   #turnTasks: TurnTask[] = []
   /** When this turn's time slice ends, in ms of `performance.now()`. */
   #sliceEndsAt: number | undefined
+  #failuresInTurn = 0
   /** When the next stall check is due, in ms of `performance.now()`. */
   #nextCheckAt = Infinity
   #totalStallMs = 0
@@ -129,6 +133,17 @@ export class EventLoop {
       // after every `await`, and each switch of connection flushes the `WriteBatcher`.
       await new Promise<void>((resolve) => { setImmediate(resolve) })
     }
+  }
+
+  /**
+   * Await this before reporting a failure that can be immediate, so that a loop that retries cannot
+   * freeze the process. Any other caller keeps its place in the turn.
+   */
+  async yieldIfRetrying (): Promise<void> {
+    if (this.#failuresInTurn++ === 0) {
+      this.atEndOfTurn({ endTurn: () => { this.#failuresInTurn = 0 } })
+    }
+    if (this.#failuresInTurn > MAX_FAILURES_PER_TURN) await this.yieldIfDue()
   }
 
   readonly #endTick = (): void => {

@@ -54,39 +54,34 @@ const reported = (callback: string, unhandled: number) =>
 interface Case {
   readonly build: (work: (ws: any) => Promise<void>) => Handler
   readonly trigger?: Buffer
-  /** 1 if the callback handles a message of the client. */
-  readonly own: number
 }
 
 const CALLBACKS: Record<string, Case> = {
-  init: { build: (work) => ({ init: (_args, ws) => work(ws) }), own: 0 },
+  init: { build: (work) => ({ init: (_args, ws) => work(ws) }) },
   guard: {
     build: (work) => ({ guard: (_message: unknown, _state: unknown, ws: unknown) => work(ws) }),
-    trigger: text('1'),
-    own: 1
+    trigger: text('1')
   },
   handleIn: {
-    build: (work) => ({ handleIn: (_message, _state, ws) => work(ws) }), trigger: text('1'), own: 1
+    build: (work) => ({ handleIn: (_message, _state, ws) => work(ws) }), trigger: text('1')
   },
   handleControl: {
     build: (work) => ({ handleControl: (_frame, _state, ws) => work(ws) }),
-    trigger: frame(9),
-    own: 0
+    trigger: frame(9)
   },
   handleInfo: {
     build: (work) => ({
       init (_args, ws) { ws.post('load') },
       handleInfo: (_info: unknown, _state: unknown, ws: unknown) => work(ws)
-    }),
-    own: 0
+    })
   }
 }
 
-for (const [callback, { build, trigger = Buffer.alloc(0), own }] of Object.entries(CALLBACKS)) {
+for (const [callback, { build, trigger = Buffer.alloc(0) }] of Object.entries(CALLBACKS)) {
   void t.test(`an abort of ${callback} is not reported`, async (t) => {
     for (const work of [wait, load]) {
       const { app, leave } = await start(t, { handleIn () {}, ...build(work) })
-      t.strictSame(await leave(trigger), silent(own), work.name)
+      t.strictSame(await leave(trigger), silent(0), work.name)
       const { callbacks } = app.websock.stats().routes['/']!
       t.strictSame(Object.values(callbacks).filter(({ failures }) => failures > 0), [])
     }
@@ -96,7 +91,7 @@ for (const [callback, { build, trigger = Buffer.alloc(0), own }] of Object.entri
     const handled: unknown[] = []
     const handleIn = (message: unknown): void => { handled.push(message) }
     const { leave } = await start(t, { handleIn, ...build(wait) })
-    t.strictSame(await leave(trigger, text('2')), reported(callback, own + 1))
+    t.strictSame(await leave(trigger, text('2')), reported(callback, 1))
     t.strictSame(handled, [])
   })
 }
@@ -118,7 +113,7 @@ void t.test('a queued message that starts with an aborted signal is reported', a
   const { leave } = await start(t, {
     handleIn: (number, _state, ws) => number === 1 ? wait(ws).catch(() => {}) : wait(ws)
   })
-  t.strictSame(await leave(text('1'), text('2')), reported('handleIn', 1))
+  t.strictSame(await leave(text('1'), text('2')), reported('handleIn', 0))
 })
 
 void t.test('an abort in terminate is reported', async (t) => {

@@ -22,6 +22,11 @@ function loopUntilNextTurn (step: () => Promise<unknown>): Promise<boolean> {
   return loopUntil(() => hasTurned, step)
 }
 
+/** Uses up time without a turn of the event loop. A loop's time slice is 5 ms. */
+async function work (ms: number): Promise<void> {
+  for (const end = performance.now() + ms; performance.now() < end;) await Promise.resolve()
+}
+
 async function start (
   t: Test, handler: UntypedRoute['websocketHandler'] = {}, options: WebsockOptions = {}
 ) {
@@ -108,6 +113,18 @@ void t.test('a loop over the ref of a connection that is gone yields', async (t)
   t.ok(await loopUntilNextTurn(() => ref.ask({})), 'ask')
 })
 
+void t.test('a failed ask that is not retried does not wait for another turn', async (t) => {
+  const { app } = await start(t)
+  const ref = app.websock.ref('restarted.1')
+  let hasTurned = false
+  setImmediate(() => { hasTurned = true })
+  for (let asks = 0; asks < 20; asks++) {
+    await work(2)
+    await Promise.allSettled([ref.ask({}), ref.replace()])
+  }
+  t.equal(hasTurned, false)
+})
+
 void t.test('a join\'s signal is aborted before its methods settle immediately', async (t) => {
   const history = topic('history', { keep: { messages: 10, ms: 60_000 } })
   let call: any
@@ -125,9 +142,8 @@ void t.test('the last messages of a client can each await drained without a turn
   const { client } = await start(t, {
     async handleIn (_message, _state, ws) {
       await slow.opened
-      // Together, the messages take far longer than the time slice of a loop.
-      for (const end = performance.now() + 2; performance.now() < end;) await Promise.resolve()
-      for (let calls = 0; calls < 10; calls++) await ws.drained()
+      await work(2)
+      for (let calls = 0; calls < 100; calls++) await ws.drained()
       handled++
     }
   })

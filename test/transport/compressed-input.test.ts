@@ -158,6 +158,22 @@ void t.test('an invalid batch that waits is reported in its turn', async (t) => 
   t.strictSame(handled, [1, 'undecodable', 2])
 })
 
+void t.test('a codec that skips duplicates sees each batch only once', async (t) => {
+  const seen = new Set<unknown>()
+  const decodeAll = (lines: string): unknown[] =>
+    jsonLines.decodeAll(lines).filter((number) => !seen.has(number) && seen.add(number))
+  const handled: unknown[] = []
+  const slow = gate()
+  const { client } = await start(t, {
+    init: () => slow.opened,
+    handleIn (number) { handled.push(number) }
+  }, { codec: { ...jsonLines, decodeAll }, maxMailboxLength: 1 })
+  await client.send(...[0, 1, 1, 2].map((number) => batch(Array(100).fill(number))))
+  slow.open()
+  await until(() => handled.length === 3)
+  t.strictSame(handled, [0, 1, 2])
+})
+
 void t.test('closing counts each message of the batches that wait', async (t) => {
   const { client, logs } = await start(t, {
     async handleIn (number, _state, ws) { if (number === 1) ws.close() }
@@ -211,6 +227,19 @@ void t.test('a turn that is used up does not end a pause of the handler', async 
   t.equal(handled, 65)
   resume()
   await until(() => handled === 66)
+})
+
+void t.test('ref.replace first handles the reads that wait for their turn', async (t) => {
+  let handled = 0
+  let ref: any
+  const { client } = await start(t, {
+    init (_args, ws) { ref = ws.ref },
+    handleIn () { handled++ }
+  })
+  const messages = Array(65).fill(compressed(Buffer.alloc(MIB)))
+  client.write(Buffer.concat(messages)).write(Buffer.concat(messages)).write(text('last'))
+  t.equal(await ref.replace(), true)
+  t.equal(handled, 131)
 })
 
 void t.test('a rate limit ends the cost of decompression, and counts the rest', async (t) => {

@@ -18,15 +18,17 @@ const CONTROL_TEXT = /^\{\s*"\$(ack|leave)"/
  * compressed, or a message that a batching codec has taken out of one.
  */
 export function countMessages (receiver: Receiver, input: unknown, bytes: number): number {
-  if (input instanceof CompressedFrame) return input.messageCount
-  return isForLibrary(receiver, input, bytes) ? 0 : 1
+  if (!(input instanceof CompressedFrame)) return isForLibrary(receiver, input, bytes) ? 0 : 1
+  if (!receiver.route.hasBatchingCodec) return input.isForLibrary ? 0 : 1
+  // Only its codec knows how many messages a batch has.
+  return input.unpack(receiver.route).filter((part) => !isForLibrary(receiver, part, bytes)).length
 }
 
 /**
  * Whether a message was meant for the library, so that its loss needs no report. A frame is not
  * decoded for this, because no code of the application may see it.
  */
-function isForLibrary (
+export function isForLibrary (
   { askedQuestions, options, route }: Receiver, input: unknown, bytes: number
 ): boolean {
   const hasControls = route.replies !== undefined

@@ -1,20 +1,21 @@
-import type { EventLoop } from '../event-loop.ts'
+import type { ConnectionCore } from './core.ts'
 
-export interface SpinGuardOwner {
-  readonly io: { readonly loop: EventLoop }
+export interface SpinGuardOwner extends ConnectionCore {
   /** The number of mailbox items delivered. */
   readonly delivered: number
 }
 
 /** More failed calls than this between two mailbox items count as a loop. */
-const MAX_CALLS_WITHOUT_YIELD = 16
+const MAX_CALLS = 1024
+/** The limit while the socket has failed, but the event that aborts the signals is still due. */
+const MAX_CALLS_BEFORE_ABORT = 16
 
 /**
  * Keeps a loop over a method of `ws` from freezing the process. On a closed connection those
  * methods fail immediately, so the loop would starve the event that is meant to end it.
  *
  * Yielding on every call would let `terminateTimeoutMs` expire between the last messages of a
- * client, whose callbacks may each await such a method a few times.
+ * client, whose callbacks may each await such a method many times.
  */
 export class SpinGuard {
   readonly #connection: SpinGuardOwner
@@ -28,9 +29,10 @@ export class SpinGuard {
 
   /** Counts a call that has failed. Await it before you report that failure. */
   async yieldIfLooping (): Promise<void> {
-    const { delivered, io: { loop } } = this.#connection
+    const { delivered, io: { loop }, phase, transport: { queue } } = this.#connection
     this.#calls = delivered === this.#delivered ? this.#calls + 1 : 1
     this.#delivered = delivered
-    if (this.#calls > MAX_CALLS_WITHOUT_YIELD) await loop.yieldIfDue()
+    const limit = phase === 'open' && !queue.open ? MAX_CALLS_BEFORE_ABORT : MAX_CALLS
+    if (this.#calls > limit) await loop.yieldIfDue()
   }
 }
