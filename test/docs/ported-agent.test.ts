@@ -6,7 +6,7 @@ import { text } from '../helpers/raw.ts'
 import { startServer } from '../helpers/server.ts'
 import { turns, until } from '../helpers/until.ts'
 import { test } from '../pubsub/frozen-clock.ts'
-import { runBlock } from './run-block.ts'
+import { runBlockWithImports } from './run-block.ts'
 
 const PAGE = 'docs/getting-started/migration.md'
 
@@ -27,7 +27,7 @@ async function startAgent (t: Test) {
   }
   const server = await startServer(t, (app) => {
     const get = (_url: string, route: never) => app.get('/', route)
-    return runBlock(PAGE, "'/agent'", { app: { get }, generate })
+    return runBlockWithImports(PAGE, "'/agent'", { app: { get }, generate })
   }, { websock: { maxBufferedBytes: 10_000 } })
   const client = await connectManually(t, server.app)
   client.stopReading()

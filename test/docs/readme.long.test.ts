@@ -1,4 +1,5 @@
 import { spawn } from 'node:child_process'
+import { existsSync } from 'node:fs'
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -17,48 +18,68 @@ const README = readPage('README.md')
 const QUICK_START = readPage('docs/getting-started/quick-start.md')
 const CLIENT_FILE = 'fastify-websock/dist/client/index.mjs'
 const TSX_VERSION = '4.23.16'
-/** What `npx tsx` runs, in one process that a test can kill. Node 20 needs the flag. */
-const TSX = ['--import', 'tsx', ...'WebSocket' in globalThis ? [] : ['--experimental-websocket']]
+/** Node 20 has a global WebSocket only behind a flag. */
+const FLAGS = 'WebSocket' in globalThis ? [] : ['--experimental-websocket']
+/** What `npx tsx` runs, in one process that a test can kill. */
+const TSX = ['--import', 'tsx', ...FLAGS]
 
 // This test installs from the npm registry, so that a package missing from the command fails it.
-void t.test('the examples run in an empty folder after the install command', async (t) => {
+void t.test('the examples run in an empty folder below another project', async (t) => {
   const dir = await mkdtemp(join(tmpdir(), 'websock-readme-'))
   t.teardown(() => rm(dir, { recursive: true, force: true }))
   const { tarball } = await pack(dir)
   const project = join(dir, 'project')
   await mkdir(project)
+  await writeFile(join(dir, 'package.json'), '{}')
 
-  const [command = '', packages = ''] = /^npm install (.+)$/m.exec(README) ?? []
-  t.ok(QUICK_START.includes(`${command}\n`), 'the quick start has the same command')
+  const [commands = '', packages = ''] = /^npm init -y\nnpm install (.+)$/m.exec(README) ?? []
+  t.ok(QUICK_START.includes(`${commands}\n`), 'the quick start has the same commands')
   const names = packages.split(' ').map((name) => name.endsWith('.tgz') ? tarball : pin(name))
-  // Without --prefix, npm would use a package.json that happens to be in a parent folder.
-  runNpm(project, 'install', '--prefix', project, '--no-audit', '--no-fund', ...names)
+  runNpm(project, 'init', '-y')
+  runNpm(project, 'install', '--no-audit', '--no-fund', ...names)
+  t.equal(existsSync(join(dir, 'node_modules')), false, 'the other project is unchanged')
 
-  /** Runs a server and its client, and returns a function that waits for the client's output. */
-  async function run (serverCode: string, clientCode: string) {
-    await writeFile(join(project, 'server.mts'), serverCode.replace('3001', '0'))
-    const { port } = await startProgram(t, ['node', ...TSX, 'server.mts'], project)
-    await writeFile(join(project, 'client.mts'), clientCode.replace('3001', String(port)))
-    const client = spawn('node', [...TSX, 'client.mts'], {
+  /** Starts a server, and returns its port. */
+  async function serve (code: string): Promise<number> {
+    await writeFile(join(project, 'server.mts'), code.replace('3001', '0'))
+    return (await startProgram(t, ['node', ...TSX, 'server.mts'], project)).port
+  }
+
+  /** Runs a client of a page, and returns a function that waits for its output. */
+  async function runClient (page: string, name: string, port: number) {
+    await writeFile(join(project, name), blockOf(page, name).replace('3001', String(port)))
+    const client = spawn('node', [...name.endsWith('.mts') ? TSX : FLAGS, name], {
       cwd: project, env: { PATH: process.env['PATH'] }, stdio: ['ignore', 'pipe', 'inherit']
     })
     t.teardown(() => client.kill('SIGKILL'))
-    return { port, prints: watchOutput(client.stdout) }
+    return watchOutput(client.stdout)
   }
 
-  const greeting = await run(blockOf(README, 'server.mts'), blockOf(README, 'client.mts'))
-  t.equal(await greeting.prints('Ann'), 'Hello, Ann!')
+  // readme.test.ts compares the whole output, on a frozen clock.
+  const server = blockOf(README, 'server.mts')
+  const stopwatch = await runClient(README, 'client.mjs', await serve(server))
+  t.match(await stopwatch('ann'), /^\{"name":"ann","seconds":\d+\}$/)
 
-  const timer = await run(blockOf(QUICK_START, 'server.mts'), blockOf(QUICK_START, 'client.mts'))
-  const nextMs = async () => Number(/ms: (\d+)/.exec(await timer.prints("name: 'ann'"))?.[1])
+  await writeFile(join(project, 'greet.mts'), blockOf(README, 'greet.mts'))
+  const [, mount = ''] = /and add `(.+?)` before `listen`/.exec(README) ?? []
+  const withGreet = server.replace('await app.listen', `${mount}\n$&`)
+  const greetPort = await serve(`import { route } from './greet.mjs'\n${withGreet}`)
+  const greeting = await runClient(README, 'call.mts', greetPort)
+  t.equal(await greeting('Ann'), 'Hello, Ann!')
+
+  const port = await serve(blockOf(QUICK_START, 'server.mts'))
+  const plain = await runClient(QUICK_START, 'plain.mjs', port)
+  const prints = await runClient(QUICK_START, 'client.mts', port)
+  t.match(await plain('ann'), /^\{ event: 'time', name: 'ann', ms: \d+ \}$/)
+  const nextMs = async () => Number(/ms: (\d+)/.exec(await prints("name: 'ann'"))?.[1])
   let [earlier, later] = [0, await nextMs()]
   while (later > earlier && later < 60_000) [earlier, later] = [later, await nextMs()]
   t.ok(later <= earlier, 'the reset restarts the time')
-  t.equal((await refused(`ws://127.0.0.1:${timer.port}/timer/admin`)).status, 403)
+  t.equal((await refused(`ws://127.0.0.1:${port}/timer/admin`)).status, 403)
 
   await t.test('the page shows the time', { skip: skipWithout('chromium') }, async (t) => {
     const html = blockOf(QUICK_START, 'index.html')
-      .replace('localhost:3001', `127.0.0.1:${timer.port}`)
+      .replace('localhost:3001', `127.0.0.1:${port}`)
       .replace('fastify-websock/client', './client.mjs')
     const client = await readFile(join(project, 'node_modules', CLIENT_FILE))
     const site = Fastify({ forceCloseConnections: true })
@@ -69,18 +90,6 @@ void t.test('the examples run in an empty folder after the install command', asy
     const { page } = await openPage(t, await site.listen({ host: '127.0.0.1', port: 0 }))
     t.match(await page.getByText(/\d+ ms/).textContent(), /^\d+ ms$/)
   })
-
-  const [, route = ''] = /```ts timer\n([^]*?)```/.exec(README) ?? []
-  const server = readPage('test/docs/fragments/timer.txt').replace('// FRAGMENT', route)
-  const counter = await run(server, `
-    import { connect } from 'fastify-websock/client'
-    const client = connect('ws://127.0.0.1:3001/timer/ann?start=40')
-    client.on('time', ({ text }) => {
-      console.log(text)
-      client.send({ event: 'reset' })
-    })`)
-  t.match(await counter.prints('ann'), 'ann: 40 s')
-  t.match(await counter.prints(' 0 s'), 'ann: 0 s')
 })
 
 function blockOf (page: string, name: string): string {

@@ -5,12 +5,12 @@ import { connect } from '../helpers/client.ts'
 import { startServer } from '../helpers/server.ts'
 import { turns, until } from '../helpers/until.ts'
 import { test } from '../pubsub/frozen-clock.ts'
-import { runBlock } from './run-block.ts'
+import { runBlockWithImports } from './run-block.ts'
 
 const PAGE = 'docs/guides/background-jobs.md'
 
 async function startRoute (t: Test, path: string, scope: object = {}, modules = {}) {
-  const server = await startServer(t, (app) => runBlock(PAGE, path, { app, ...scope }, modules), {
+  const server = await startServer(t, (app) => runBlockWithImports(PAGE, path, { app, ...scope }, modules), {
     websock: { heartbeatIntervalMs: 0 }
   })
   const stats = () => server.app.websock.stats().routes[path]

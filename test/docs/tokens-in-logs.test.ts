@@ -5,7 +5,7 @@ import websock from '../../src/index.ts'
 import { connect, refused } from '../helpers/client.ts'
 import { echo, listen, type App } from '../helpers/server.ts'
 import { watchProcess } from '../helpers/until.ts'
-import { runBlock } from './run-block.ts'
+import { runBlockWithImports } from './run-block.ts'
 
 void t.test('no entry has the token of a query, and errors are still logged', async (t) => {
   const warnings = watchProcess(t, 'warning')
@@ -14,7 +14,7 @@ void t.test('no entry has the token of a query, and errors are still logged', as
   let app!: App
   const fastify = ({ logger }: FastifyServerOptions) =>
     (app = Fastify({ logger: { ...logger as object, level: 'trace', stream } }) as never)
-  await runBlock('docs/reference/log-messages.md', 'redact', {}, { fastify })
+  await runBlockWithImports('docs/reference/log-messages.md', 'redact', {}, { fastify })
   t.teardown(() => app.close())
   await app.register(websock)
   app.get('/echo', { websocketHandler: echo })

@@ -7,7 +7,7 @@ import { connect, refused } from '../helpers/client.ts'
 import { buildApp, listen, type App } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
 import { test } from '../pubsub/frozen-clock.ts'
-import { runBlock } from './run-block.ts'
+import { runBlockWithImports } from './run-block.ts'
 
 const MIB = 1024 * 1024
 
@@ -15,7 +15,7 @@ type Register = (app: App) => unknown
 const original: Register = (app) => app.register(fastifyWebsocket)
 const withDefaults: Register = (app) => app.register(websock)
 const withOldLimits: Register = (app) =>
-  runBlock('docs/getting-started/migration.md', 'closeTimeoutMs', { app, websock })
+  runBlockWithImports('docs/getting-started/migration.md', 'closeTimeoutMs', { app, websock })
 
 async function start (t: Test, register: Register, onRequest = async () => {}) {
   const { app } = buildApp(t)
