@@ -3,6 +3,7 @@ import jwt, { type FastifyJWT } from '@fastify/jwt'
 import {
   Type, type FastifyPluginAsyncTypebox, type TypeBoxTypeProvider
 } from '@fastify/type-provider-typebox'
+import type { FastifyError } from 'fastify'
 import { createProcedure } from 'fastify-websock'
 
 declare module '@fastify/jwt' {
@@ -44,8 +45,12 @@ export const auth: FastifyPluginAsyncTypebox<AuthOptions> = async (app, options)
         let claims: FastifyJWT['user']
         try {
           claims = await request.jwtVerify()
-        } catch {
-          return ws.stop('normal', [4401, 'unauthorized'])
+        } catch (error) {
+          if ((error as FastifyError).statusCode === 401) {
+            return ws.stop('normal', [4401, 'unauthorized'])
+          }
+          // The check itself has failed. This is logged, and the client reconnects.
+          throw error
         }
         // Somebody else may have logged in, in another tab, while this page was offline.
         if (claims.sub !== query.user) {

@@ -5,7 +5,10 @@ import {
 import { createProcedure, withTypeProvider, type ContractOf } from 'fastify-websock'
 
 interface TokenAuthOptions {
-  /** Resolves with the token's claims, or with undefined if it is invalid or has expired. */
+  /**
+   * Resolves with the token's claims, or with undefined if it is invalid or has expired. Must
+   * reject if it cannot tell, as when a key server is unavailable, so that the client reconnects.
+   */
   verifyToken: (token: string) => Promise<{ sub: string, exp: number } | undefined>
 }
 

@@ -6,7 +6,7 @@ import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod
 import t, { type Test } from 'tap'
 import { Type } from 'typebox'
 import { z } from 'zod'
-import { createProcedure } from '../../src/index.ts'
+import { createProcedure, errorCodes } from '../../src/index.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { startServer, type App, type TestServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
@@ -61,7 +61,7 @@ const METHODS: Record<string, Method> = {
     start: (t) => startServer(t, (app) => {
       app.setValidatorCompiler(validatorCompiler)
       app.setSerializerCompiler(serializerCompiler)
-      addRoutes(app, findCodeBlock(GUIDE, 'verifyToken'), { z, verifyToken })
+      addRoutes(app, findCodeBlock(GUIDE, 'verifyToken'), { errorCodes, z, verifyToken })
     }),
     open: openWithToken(GUIDE)
   },

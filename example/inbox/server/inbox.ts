@@ -1,5 +1,6 @@
 import jwt from '@fastify/jwt'
 import type { FastifyPluginAsyncTypebox } from '@fastify/type-provider-typebox'
+import { errorCodes } from 'fastify-websock'
 import { say, sendVoucher } from './callbacks/commands.ts'
 import { buildOpen, list, preview } from './callbacks/joins.ts'
 import { typing } from './callbacks/typing.ts'
@@ -27,8 +28,18 @@ export const inbox: FastifyPluginAsyncTypebox<InboxOptions> = async (app, { secr
     websocketHandler: {
       // Joins and requests wait in the mailbox until this has returned.
       async init (_args, ws) {
-        const { token } = await ws.ask({ event: 'token' })
-        const login = verifyToken(app, token)
+        let answer
+        try {
+          // The timeout must be below `initTimeoutMs`.
+          answer = await ws.ask({ event: 'token' }, { timeoutMs: 9000 })
+        } catch (error) {
+          if (error instanceof errorCodes.FST_WEBSOCK_NO_ANSWER) {
+            // The client reconnects after a close code from 3000 to 3999.
+            return ws.stop('normal', [3008, 'no token in time'])
+          }
+          throw error
+        }
+        const login = verifyToken(app, answer.token)
         if (login === undefined) {
           return ws.stop('normal', [4401, 'invalid token'])
         }

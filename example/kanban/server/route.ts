@@ -1,5 +1,5 @@
 import type { ZodTypeProvider } from 'fastify-type-provider-zod'
-import { withTypeProvider, type ContractOf } from 'fastify-websock'
+import { errorCodes, withTypeProvider, type ContractOf } from 'fastify-websock'
 import { z } from 'zod'
 import { MAX_MESSAGE_BYTES } from '../shared/limits.ts'
 import { boards } from './features/boards.ts'
@@ -42,8 +42,18 @@ export const route = withTypeProvider<ZodTypeProvider>().defineWebsocketRoute({
   websocketHandler: {
     // Calls wait until this has returned.
     async init (_args, ws) {
-      const { token } = await ws.ask({ event: 'authenticate' })
-      const login = verifyToken(ws.server, token)
+      let answer
+      try {
+        // The timeout must be below `initTimeoutMs`.
+        answer = await ws.ask({ event: 'authenticate' }, { timeoutMs: 9000 })
+      } catch (error) {
+        if (error instanceof errorCodes.FST_WEBSOCK_NO_ANSWER) {
+          // The client reconnects after a close code from 3000 to 3999.
+          return ws.stop('normal', [3008, 'no token in time'])
+        }
+        throw error
+      }
+      const login = verifyToken(ws.server, answer.token)
       if (login === undefined) {
         return ws.stop('normal', [4401, 'invalid token'])
       }
