@@ -37,7 +37,12 @@ export const gameRoom: FastifyPluginAsyncTypebox = async (app) => {
     const game = new Game({
       names,
       onUpdate (update) {
-        app.websock.broadcast(topicOf(id), update)
+        // The game's timers call this too, and an uncaught error in a timer ends the process.
+        try {
+          app.websock.broadcast(topicOf(id), update)
+        } catch (error) {
+          app.log.error(error)
+        }
       },
       onExpire () {
         games.delete(id)

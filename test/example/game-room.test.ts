@@ -222,3 +222,12 @@ void tap.test('no timer keeps the process alive after the app has closed', async
   await server.app.close()
   await t.resolves(until(() => countTimers() <= before))
 })
+
+test('an update that cannot be sent from a timer is logged', async (t, clock) => {
+  const { server, ann } = await start(t)
+  Object.assign(server.app.websock, { broadcast () { throw new Error('unsendable') } })
+  ann.send({ event: 'point', cell: 4 })
+  await clock.runUntil(() => server.logs.length > 0)
+  t.equal(server.logs[0]?.err?.message, 'unsendable')
+  t.equal(ann.socket.readyState, ann.socket.OPEN)
+})
