@@ -1,0 +1,73 @@
+// Runs the advice of the guide "Hooks and origin checks".
+import { once } from 'node:events'
+import { get, type IncomingMessage } from 'node:http'
+import t, { type Test } from 'tap'
+import websock from '../../src/index.ts'
+import { findCodeBlock } from '../example/helpers.ts'
+import { connect, refused } from '../helpers/client.ts'
+import { buildApp, echo, listen, startServer } from '../helpers/server.ts'
+import { readPage } from './pages.ts'
+import { runCode } from './run-block.ts'
+
+const GUIDE = 'docs/guides/hooks-and-origin.md'
+const ON_SEND = findCodeBlock(GUIDE, 'onSend')
+const ORIGINS = findCodeBlock(GUIDE, 'checkOrigin')
+
+void t.test('the onSend hook wraps HTTP responses, and lets upgrades pass', async (t) => {
+  const { app, url } = await startWithHook(t, ON_SEND)
+  t.strictSame((await app.inject('/')).json(), { data: { ok: true } })
+  t.equal(await (await connect(t, url('/'))).ask('hello'), 'hello')
+})
+
+void t.test('without its check, the onSend hook rejects upgrades with 500', async (t) => {
+  const { url } = await startWithHook(t, ON_SEND.replace('reply.statusCode === 101', 'false'))
+  t.equal((await refused(url('/'))).status, 500)
+})
+
+void t.test('the check for skipping a hook matches WebSockets, and not h2c', async (t) => {
+  const [, value, expected] = /Skip such a hook when `(.+?)` is `(.+?)`/.exec(readPage(GUIDE)) ?? []
+  const skipped: boolean[] = []
+  const hook = `app.addHook('onRequest', async (request) => {
+    skipped.push(${value} === ${expected})
+  })`
+  const { url, http } = await startWithHook(t, hook, { skipped })
+  await connect(t, url('/'))
+  // Some HTTP clients offer HTTP/2 in this way, and the route's handler then answers them.
+  const headers = { connection: 'upgrade', upgrade: 'h2c' }
+  const request = get(http('/'), { agent: false, headers })
+  const [response] = await once(request, 'response') as [IncomingMessage]
+  response.destroy()
+  t.equal(response.statusCode, 200)
+  t.strictSame(skipped, [true, false])
+})
+
+void t.test("the origin list accepts the frontend and the server's own pages", async (t) => {
+  const { url } = await startWithOrigins(t, ORIGINS)
+  await t.resolves(connect(t, url('/'), from('https://app.example.com')))
+  await t.resolves(connect(t, url('/'), from('https://api.example.com')))
+  t.equal((await refused(url('/'), from('https://example.org'))).status, 403)
+})
+
+void t.test("a list without the server's own origin rejects its pages", async (t) => {
+  const { url } = await startWithOrigins(t, ORIGINS.replace(", 'https://api.example.com'", ''))
+  t.equal((await refused(url('/'), from('https://api.example.com'))).status, 403)
+})
+
+function startWithHook (t: Test, hook: string, scope = {}) {
+  return startServer(t, async (app) => {
+    await runCode(hook, { app, ...scope })
+    app.get('/', { websocketHandler: echo, handler: async () => ({ ok: true }) })
+  })
+}
+
+async function startWithOrigins (t: Test, registration: string) {
+  const { app } = buildApp(t)
+  await runCode(registration, { app, websock })
+  app.get('/', { websocketHandler: echo })
+  return listen(app)
+}
+
+/** Returns the options of a request from a page of this origin, with the server's public host. */
+function from (origin: string) {
+  return { origin, headers: { host: 'api.example.com' } }
+}
