@@ -13,7 +13,8 @@ import { loadReact, renderHook, VERSIONS, type Libraries } from '../react/helper
 import { namedBlocksOf, readPage } from './pages.ts'
 
 const { connect, createApi, queryOf } = websockClient
-const pages = readPage('docs/guides/refetching.md') + readPage('docs/guides/react.md')
+const pages = ['guides/refetching', 'guides/react', 'reference/react-api']
+  .map((page) => readPage(`docs/${page}.md`)).join('')
 const blocks = new Map(namedBlocksOf(pages).map(({ name, text }) => [name, text]))
 
 /** Runs a block, and returns its exports. `modules` replaces imports, and `db` is a global. */
