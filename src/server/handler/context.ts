@@ -122,8 +122,8 @@ interface BaseContext<in Send, in Info, out Answer>
   readonly close: (code?: number, reason?: string) => void
   /**
    * Schedules `ws.close(code, reason)`, typically for the time at which a token expires. After
-   * that time no message is handled, even one that is already queued. A later call replaces the
-   * schedule.
+   * that time no message is handled, even one that is already queued. It aborts `ws.signal`, and
+   * discards the result of a running callback. A later call replaces the schedule.
    *
    * @param time A `Date` or Unix time in milliseconds. `undefined` or `null` cancels the close.
    * @throws FST_WEBSOCK_INVALID_TIME, also for a time in seconds such as a JWT's `exp`;
@@ -142,7 +142,8 @@ interface BaseContext<in Send, in Info, out Answer>
    * waits for the task for at most `terminateTimeoutMs`. During a graceful shutdown, tasks have a
    * second to finish before the abort. No task starts after the server has closed the connection.
    *
-   * A task that rejects before its abort is logged and closes the connection with 1011.
+   * A task that rejects before its abort is logged and closes the connection with 1011. A later
+   * rejection is ignored, so catch the errors of a write in the task.
    *
    * @throws FST_WEBSOCK_LIMIT_REACHED if `maxTasks` tasks are running.
    * @example
