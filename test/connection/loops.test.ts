@@ -78,9 +78,12 @@ void t.test('a call that awaits drained ends when its client drops', async (t) =
   t.ok(hasEnded)
 })
 
+const history = topic('history', { keep: { messages: 10, ms: 60_000 } })
+
 const STEPS: Record<string, (ws: any) => Promise<unknown>> = {
   'ws.drained': (ws) => ws.drained(),
   'ws.ask': (ws) => ws.ask({}),
+  'ws.follow': (ws) => ws.follow(history),
   'ws.subscriptionReady': (ws) => ws.subscriptionReady('news')
 }
 
@@ -126,7 +129,6 @@ void t.test('a failed ask that is not retried does not wait for another turn', a
 })
 
 void t.test('a join\'s signal is aborted before its methods settle immediately', async (t) => {
-  const history = topic('history', { keep: { messages: 10, ms: 60_000 } })
   let call: any
   const room = createProcedure().join({ message: {}, handler (_input, given) { call = given } })
   const { client } = await start(t, { procedures: { room } })

@@ -8,7 +8,7 @@ import { connectManually } from '../helpers/manual-link.ts'
 import { MIB, retainedBy } from '../helpers/memory.ts'
 import { closeFrame, openRaw, text, wire } from '../helpers/raw.ts'
 import { startUntyped, type LogLine, type UntypedRoute } from '../helpers/server.ts'
-import { gate, until } from '../helpers/until.ts'
+import { gate, turns, until } from '../helpers/until.ts'
 
 /** The manual's figure for one connection. */
 const MAX_RETAINED = 5 * MIB
@@ -144,6 +144,36 @@ void t.test('an answer in a batch that waits is taken immediately, and only once
   t.strictSame(handled, ['Ada', 'a', padded, 'c', 'd', 'e'])
 })
 
+void t.test('a cancellation in a batch that waits applies immediately', async (t) => {
+  const signals: AbortSignal[] = []
+  const slow = gate()
+  const save = createProcedure().mutation({
+    handler (_input, { signal }) {
+      signals.push(signal)
+      return slow.opened
+    }
+  })
+  const options = { codec: jsonLines, maxMailboxLength: 1 }
+  const { client } = await start(t, { handleIn () {}, procedures: { save } }, options)
+  const call = batch([{ $call: 'save', ref: 1 }, 'a'])
+  await client.send(call, batch(['b'.repeat(100), { $leave: 1 }]))
+  t.strictSame(signals.map(({ aborted }) => aborted), [true])
+  slow.open()
+})
+
+void t.test('reading stays paused while a batch that has waited fills the mailbox', async (t) => {
+  const [first, second] = [gate(), gate()]
+  const { client } = await start(t, {
+    init: () => first.opened,
+    handleIn: (number) => number === 2 ? second.opened : undefined
+  }, { codec: jsonLines, maxMailboxLength: 4 })
+  await client.send(batch([1, 1, 1, 1]), batch(Array(100).fill(2)))
+  first.open()
+  await turns()
+  t.ok(client.isPausedByServer)
+  second.open()
+})
+
 void t.test('an invalid batch that waits is reported in its turn', async (t) => {
   const handled: unknown[] = []
   const slow = gate()
@@ -209,6 +239,7 @@ for (const kind of ['sync', 'async']) {
       client.write(Buffer.concat(Array(PER_READ).fill(message)))
     }
     await until(() => handled === READS * PER_READ)
+    t.ok(perTurn[0]! >= 2 * PER_READ, 'an ordinary burst needs no second turn')
     t.ok(Math.max(...perTurn) <= 4 * PER_READ, `MiB in each turn: ${perTurn}`)
   })
 }

@@ -13,8 +13,8 @@ export class CompressedFrame {
   /** In Latin-1, because a Buffer of its own would be far larger than a short payload. */
   readonly #deflated: string
   readonly #isText: boolean
-  /** In a batch, the positions of the messages that were handled on arrival. */
-  #handledIndexes: Uint32Array | undefined
+  /** For a batch: one bit for each message, which is set if it was handled on arrival. */
+  #handledBits: Uint8Array | undefined
 
   /** `deflated` is the payload that has decompressed to `frame`. */
   constructor (deflated: Buffer, frame: string | Buffer, isForLibrary: boolean) {
@@ -27,8 +27,11 @@ export class CompressedFrame {
   keepOnly (queued: readonly MessagePart[], parts: readonly MessagePart[]): void {
     if (queued.length === parts.length) return
     const kept = new Set(queued)
-    this.#handledIndexes =
-      Uint32Array.from(parts.flatMap((part, index) => kept.has(part) ? [] : [index]))
+    const bits = new Uint8Array(Math.ceil(parts.length / 8))
+    for (const [index, part] of parts.entries()) {
+      if (!kept.has(part)) bits[index >> 3] = (bits[index >> 3] ?? 0) | (1 << (index & 7))
+    }
+    this.#handledBits = bits
   }
 
   /** Returns what the mailbox would otherwise hold: the frame, or the messages of a valid batch. */
@@ -36,8 +39,10 @@ export class CompressedFrame {
     const data = inflateAgain(Buffer.from(this.#deflated, 'latin1'))
     const frame = this.#isText ? data.toString() : data
     const parts = route.hasBatchingCodec ? route.split(frame) : undefined
-    if (parts === undefined) return [frame]
-    const handled = new Set(this.#handledIndexes)
-    return parts.filter((_part, index) => !handled.has(index))
+    return parts?.filter((_part, index) => !this.#wasHandled(index)) ?? [frame]
+  }
+
+  #wasHandled (index: number): boolean {
+    return ((this.#handledBits?.[index >> 3] ?? 0) & (1 << (index & 7))) !== 0
   }
 }

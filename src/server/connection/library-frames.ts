@@ -9,7 +9,11 @@ export interface Receiver {
   readonly askedQuestions: PendingQuestions | undefined
   readonly options: ConnectionOptions
   readonly route: RouteContext
+  readonly messagesUnhandled: number
 }
+
+/** Above this many lost messages, a compressed batch counts as one: 64 KiB can hold 14 million. */
+const MAX_EXACT_COUNT = 1_000_000
 
 const CONTROL_TEXT = /^\{\s*"\$(ack|leave)"/
 
@@ -20,6 +24,7 @@ const CONTROL_TEXT = /^\{\s*"\$(ack|leave)"/
 export function countMessages (receiver: Receiver, input: unknown, bytes: number): number {
   if (!(input instanceof CompressedFrame)) return isForLibrary(receiver, input, bytes) ? 0 : 1
   if (!receiver.route.hasBatchingCodec) return input.isForLibrary ? 0 : 1
+  if (receiver.messagesUnhandled >= MAX_EXACT_COUNT) return 1
   // Only its codec knows how many messages a batch has.
   return input.unpack(receiver.route).filter((part) => !isForLibrary(receiver, part, bytes)).length
 }
