@@ -2,8 +2,10 @@ import { createHash } from 'node:crypto'
 import { isRecord } from '../wire/objects.ts'
 import {
   enter, hasId, isOnlyReference, refOf, resolve, type Located
-} from '../server/messages/references.ts'
-import { forEachChild, toObject, type SchemaObject } from '../server/messages/subschemas.ts'
+} from '../server/schemas/json-schema/references.ts'
+import {
+  forEachChild, toObject, type SchemaObject
+} from '../server/schemas/json-schema/subschemas.ts'
 import { copySchema, stringify } from './json-schema.ts'
 import type { DocumentSchema } from './types.ts'
 

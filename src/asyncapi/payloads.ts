@@ -1,5 +1,5 @@
-import { literalsOf, type Literal } from '../server/messages/discriminator.ts'
-import { alternativesOf, toObject } from '../server/messages/subschemas.ts'
+import { literalsOf, type Literal } from '../server/schemas/json-schema/discriminator.ts'
+import { alternativesOf, toObject } from '../server/schemas/json-schema/subschemas.ts'
 import type { Components } from './components.ts'
 import type { DocumentSchema } from './types.ts'
 

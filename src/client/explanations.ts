@@ -2,7 +2,7 @@
 // the cause, and gives advice only where following it can help.
 import { isMessageTooBig, rejectsMessage } from './close-causes.ts'
 import type { ClientErrorOptions } from './client-error.ts'
-import type { Reconnector } from './reconnector.ts'
+import type { Reconnector } from './connection/reconnector.ts'
 import type { ConnectionEnd } from './types.ts'
 
 /** The state of a connection, as far as it explains a failure. */

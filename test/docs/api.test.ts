@@ -96,7 +96,7 @@ void t.test('the reference has an entry for each option of the client', async (t
     ...membersOf(
       'client/types.ts', 'LinkOptions', 'ClientOptions', 'RequestOptions', 'JoinOptions'
     ),
-    ...membersOf('client/api-types.ts', 'CallOptions', 'StreamOptions', 'JoinRoomOptions')
+    ...membersOf('client/calls/api-types.ts', 'CallOptions', 'StreamOptions', 'JoinRoomOptions')
   ]
   const entries = entriesOf(CLIENT_API).map((entry) => entry.split('.')[0])
   t.strictSame(options.filter((option) => !entries.includes(option)), [])

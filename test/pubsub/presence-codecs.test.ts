@@ -4,7 +4,7 @@ import { decode, encode } from '@msgpack/msgpack'
 import t from 'tap'
 import { MemoryNetwork } from '../../src/engines/memory-engine.ts'
 import type { BinaryCodec, Engine, PresenceDiff } from '../../src/index.ts'
-import { typed } from '../../src/server/messages/typed.ts'
+import { typed } from '../../src/server/schemas/typed.ts'
 import { connect } from '../helpers/client.ts'
 import { startUntyped, type Teardown } from '../helpers/server.ts'
 

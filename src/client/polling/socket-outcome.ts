@@ -1,8 +1,8 @@
 import { STABLE_CONNECTION_MS } from '../backoff.ts'
 import { ABNORMAL } from '../close-causes.ts'
-import { ON_TIMEOUT } from '../fallback-symbols.ts'
+import { ON_TIMEOUT } from '../connection/fallback-symbols.ts'
 import type { WebSocketLike } from '../types.ts'
-import { readUpgradeStatus, type SocketErrorEvent } from '../upgrade-status.ts'
+import { readUpgradeStatus, type SocketErrorEvent } from '../connection/upgrade-status.ts'
 
 export interface ObservableSocket extends WebSocketLike {
   [ON_TIMEOUT]?: () => void

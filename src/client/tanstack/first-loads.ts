@@ -2,7 +2,7 @@
 // after the join's handler has subscribed, so such a call misses no change.
 
 import { targetOf } from '../../wire/api-proxy.ts'
-import type { Target } from '../call.ts'
+import type { Target } from '../calls/call.ts'
 import type { ClientInternals } from '../internals.ts'
 import type { CachedQuery } from './query-cache.ts'
 

@@ -1,5 +1,5 @@
-import type { QueryReference } from '../api-types.ts'
-import { pathOf } from '../api.ts'
+import type { QueryReference } from '../calls/api-types.ts'
+import { pathOf } from '../calls/api.ts'
 import { recordLoads } from './first-loads.ts'
 import { buildQueryKey } from './query-key.ts'
 

@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from 'node:util'
-import { buildCheck, Mismatch, type Check } from './check.ts'
-import type { MessageCompilers } from './compilers.ts'
+import { buildCheck, Mismatch, type Check } from '../schemas/check.ts'
+import type { MessageCompilers } from '../schemas/compilers.ts'
 import { hasReplacedValue, isConvertedInput, isInputForm, type Parse } from './info-form.ts'
-import { buildZodTrial, isZodSchema, toOutputSchema } from './zod.ts'
+import { buildZodTrial, isZodSchema, toOutputSchema } from '../schemas/zod/zod.ts'
 
 /**
  * Builds the function that validates an info from another node. It returns the info to deliver, or

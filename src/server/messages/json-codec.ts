@@ -1,6 +1,6 @@
 import { parse } from 'secure-json-parse'
 import type { TextCodec } from '../../wire/codec.ts'
-import { checkAll } from './sendable.ts'
+import { checkAll } from '../schemas/json-schema/sendable.ts'
 import { withoutStackTraces } from './without-stack.ts'
 
 interface JsonCodecOptions {

@@ -1,7 +1,7 @@
 import { valuesOf } from './handled.ts'
 import { expandMembers, type Member } from './members.ts'
-import type { Located } from './references.ts'
-import { alternativesOf, toObject, type SchemaObject } from './subschemas.ts'
+import type { Located } from '../schemas/json-schema/references.ts'
+import { alternativesOf, toObject, type SchemaObject } from '../schemas/json-schema/subschemas.ts'
 
 /*
  * A union accepts a message that matches any member, and `on` then chooses the callback by a field.

@@ -1,6 +1,6 @@
 import type { ObjectSchema } from './handled.ts'
-import { conjunctsOf, enter, type Located } from './references.ts'
-import { toObject } from './subschemas.ts'
+import { conjunctsOf, enter, type Located } from '../schemas/json-schema/references.ts'
+import { toObject } from '../schemas/json-schema/subschemas.ts'
 
 /** One alternative of a schema, as the parts that a message must all match. */
 export type Member = ReadonlyArray<Partial<ObjectSchema>>

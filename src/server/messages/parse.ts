@@ -1,6 +1,6 @@
 import type { DecodedValid } from '../connection/decoded.ts'
 import type { RequestHeader } from '../connection/requests/protocol.ts'
-import { Mismatch, type Check } from './check.ts'
+import { Mismatch, type Check } from '../schemas/check.ts'
 
 /** A message that has failed validation. With a header, its client awaits a reply. */
 export interface Mismatched {

@@ -1,7 +1,7 @@
 import type { OutgoingFrame } from '../../wire/frame.ts'
 import type { QuestionCodec } from '../connection/ports.ts'
 import { FST_WEBSOCK_NO_ANSWER, FST_WEBSOCK_UNSENDABLE } from '../errors.ts'
-import { Mismatch, type Check } from './check.ts'
+import { Mismatch, type Check } from '../schemas/check.ts'
 import type { Encode, EncodeWith } from './encode.ts'
 
 /*

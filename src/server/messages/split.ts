@@ -1,7 +1,7 @@
 import type { AnyCodec } from '../../wire/codec.ts'
 import type { RawMessage } from '../../wire/frame.ts'
 import { ignoreRejection, isThenable } from '../foreign-value.ts'
-import { rejectPromise } from './check.ts'
+import { rejectPromise } from '../schemas/check.ts'
 
 /*
  * Limits the messages in one frame, because a queued message needs far more memory than its bytes

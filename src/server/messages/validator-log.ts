@@ -1,7 +1,7 @@
 import { messageOf } from '../foreign-value.ts'
 import type { Log } from '../log.ts'
 import { ThrottledLogger } from '../throttled-logger.ts'
-import { Mismatch, type Check } from './check.ts'
+import { Mismatch, type Check } from '../schemas/check.ts'
 
 const MINUTE_MS = 60_000
 const MAX_KEY_LENGTH = 200

@@ -2,7 +2,7 @@ import type { IncomingHttpHeaders } from 'node:http'
 import type { FastifyTypeProvider } from 'fastify'
 import type { RawMessage } from '../../wire/frame.ts'
 import type { RawSend } from '../handler/context.ts'
-import type { TypeToken } from '../messages/typed.ts'
+import type { TypeToken } from '../schemas/typed.ts'
 
 /*
  * Derives each type of a handler. `TP` is the type provider, `S` the route's schema, and `RG` its

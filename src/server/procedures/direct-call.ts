@@ -14,15 +14,15 @@ import { ignoreRejection } from '../foreign-value.ts'
 import type { AppendOptions } from '../handler/topic-context.ts'
 import type { KeptTopic } from '../handler/topic.ts'
 import type { Log } from '../log.ts'
-import { Mismatch } from '../messages/check.ts'
+import { Mismatch } from '../schemas/check.ts'
 import { buildCallLogger } from './call-logger.ts'
 import { CallScope } from './call-scope.ts'
 import type { CompiledProcedure } from './compiled.ts'
 import { DeclaredError, type CallSource } from './context.ts'
-import { DirectStream, type DirectStreamOwner } from './direct-stream.ts'
+import { DirectStream, type DirectStreamOwner } from './streams/direct-stream.ts'
 import { problemOfInput } from './parse.ts'
 import { isAbort, runSteps } from './steps.ts'
-import { RESOLVED } from './subscriber.ts'
+import { RESOLVED } from './joins/subscriber.ts'
 
 /** The options of one call from `createCaller`. */
 export interface DirectCallOptions {

@@ -1,8 +1,8 @@
 import { isGeneratorFunction } from 'node:util/types'
-import { BARE_SHAPE, findBareShape } from '../messages/bare-shape.ts'
-import { hasAsyncFormat } from '../messages/zod-callbacks.ts'
+import { BARE_SHAPE, findBareShape } from '../schemas/bare-shape.ts'
+import { hasAsyncFormat } from '../schemas/zod/zod-callbacks.ts'
 import type { Declared } from './define.ts'
-import { isJsonSchema } from './schema-library.ts'
+import { isJsonSchema } from '../schemas/schema-library.ts'
 import type { Warnings } from './warnings.ts'
 
 /** Warns of the mistakes that a definition shows before its first call. */

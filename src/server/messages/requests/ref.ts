@@ -1,5 +1,5 @@
 import type { ReplyProblem, RequestRef } from '../../../wire/reply.ts'
-import { Mismatch } from '../check.ts'
+import { Mismatch } from '../../schemas/check.ts'
 
 /** Leaves room for a user id in `{ id: [user, ref] }`, which has at most 128 characters. */
 export const MAX_REF_LENGTH = 64

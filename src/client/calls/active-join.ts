@@ -1,0 +1,214 @@
+import type { WireJoin } from '../../wire/join.ts'
+import type { WireCallMessage } from '../../wire/procedure.ts'
+import { ReplyError } from '../../wire/reply.ts'
+import type { JoinRoomOptions } from './api-types.ts'
+import { backoffMs } from '../backoff.ts'
+import { ClientError } from '../client-error.ts'
+import { startTimer, type Timer } from '../environment.ts'
+import { explainClosed, explainInterruptedJoin } from '../explanations.ts'
+import { isKeptTopic, type ClientInternals, type Fields, type Receiver } from '../internals.ts'
+import type { OutgoingMessage } from '../sending/outgoing-message.ts'
+import { addKeys, removeKeys } from './receiver-index.ts'
+import { createRef } from '../ref.ts'
+
+let joinCount = 0
+
+/**
+ * One call of `join` or `joinRoom`, across all connections.
+ *
+ *     queued ──sent──▶ in flight ──reply──▶ joined
+ *       ▲                  │ 5xx or 429
+ *       └──── backoff ◀────┘
+ *
+ * A disconnect leads from each of these back to `queued`. The join ends with `leave`, any other
+ * error reply, a revocation, a clean end, or when the client is closed.
+ */
+export class ActiveJoin implements Receiver {
+  /** The position of the last delivered message, which the next request sends as `since`. */
+  position: string
+  readonly order = joinCount++
+  readonly #client: ClientInternals
+  readonly #request: object
+  readonly #options: JoinRoomOptions<unknown, unknown>
+  /** The path of the procedure, whose messages are wrapped in `$message`. Empty for `join`. */
+  readonly #procedure: string
+  /** The request of the latest attempt. */
+  #attempt!: OutgoingMessage
+  /** The ref by which the server knows this join. Set while it is in flight or joined. */
+  #ref: string | undefined
+  /** The `$topic` values of its broadcasts. Empty unless it is joined. */
+  #topics = new Set<string>()
+  /** True when the request was sent and has no reply yet, also across a disconnect. */
+  #isUnanswered = false
+  #failures = 0
+  #timer: Timer | undefined
+
+  constructor (
+    client: ClientInternals,
+    request: object,
+    options: JoinRoomOptions<unknown, unknown>,
+    procedure = ''
+  ) {
+    this.position = options.since ?? ''
+    this.#client = client
+    this.#options = options
+    this.#procedure = procedure
+    this.#enqueue(request, false)
+    this.#request = deepCopy({ ...request })
+    client.receivers.add(this)
+    client.connection.addAttempt()
+    // Deferred, so that the caller has its subscription before `onError` is called.
+    if (this.#isClientClosed()) this.#timer = startTimer(() => this.disconnected(), 0)
+  }
+
+  leave (): void {
+    const { codecs, queue } = this.#client
+    if (this.#ref) queue.sendControl({ encodings: codecs.encode({ $leave: this.#ref }), size: 0 })
+    this.#end()
+  }
+
+  receive (message: Fields & WireJoin & WireCallMessage): void {
+    const { $topic, $reply, $ended, $to, topics } = message
+    if (this.#ref && this.#ref === ($ended ?? $reply)) this.#handleReply(message)
+    else if ($topic && this.#topics.has($topic)) this.#deliver(message)
+    else if (this.#procedure && this.#ref && this.#ref === $to) {
+      if (topics) this.#listenTo(this.#ref, topics)
+      else this.#deliver(message)
+    }
+  }
+
+  disconnected (): void {
+    if (!this.#client.receivers.has(this)) return
+    const { state } = this.#client.connection
+    if (state.status === 'closed') {
+      const error = new ClientError('closed', false, explainClosed(state))
+      this.#end()
+      // Without `onError` this is not reported: closing the client is a usual way to end a join.
+      this.#client.safeCall(() => this.#options.onError?.(error))
+    } else {
+      const wasSent = this.#ref !== undefined
+      this.#reset()
+      this.#retry()
+      if (wasSent && state.status === 'waiting') {
+        this.#interrupt(new ClientError('lost', true, explainInterruptedJoin(state)))
+      }
+    }
+  }
+
+  /** Starts an attempt. Each has a new ref, so that a reply cannot be taken for a later one. */
+  #enqueue (request: object, isRejoin: boolean): void {
+    const { codecs, queue } = this.#client
+    const ref = createRef()
+    const question = this.#procedure && queue.asksLimit && { asksLimit: true }
+    this.#attempt = {
+      encodings: codecs.encode({ ...request, ref, since: this.position, ...question }),
+      size: 0,
+      expectsResponse: true,
+      isResend: this.#isUnanswered,
+      beforeSend: () => {
+        this.#listenTo(ref)
+        this.#isUnanswered = true
+        return true
+      },
+      fail: (code, options) => this.#fail(new ClientError(code, true, options))
+    }
+    if (!this.#isClientClosed()) queue.sendControl(this.#attempt, isRejoin)
+  }
+
+  #retry (): void {
+    this.#client.safeCall(() => this.#enqueue(this.#request, true))
+  }
+
+  /** Handles the reply to the request, a revocation, or a clean end. */
+  #handleReply (reply: WireJoin): void {
+    const { error, topics, position = '', recovered = false, result } = reply
+    this.#client.queue.settle(this.#attempt, true)
+    this.#isUnanswered = false
+    const procedure = this.#procedure
+    if (error) {
+      return this.#handleError(Object.assign(new ReplyError(error), procedure && { procedure }))
+    }
+    if (procedure && reply.$ended) {
+      this.#end()
+      return this.#client.safeCall(() => this.#options.onEnd?.())
+    }
+
+    this.#listenTo(this.#ref, topics)
+    if (reply.unlimited) this.#client.queue.liftPace()
+    this.#failures = 0
+    this.position = position
+    this.#client.safeCall(() => this.#options.onJoin?.({ recovered, result }))
+  }
+
+  #handleError (error: ReplyError): void {
+    const isTemporary = error.statusCode >= 500 || error.statusCode === 429
+    if (!isTemporary) return this.#fail(error)
+
+    const { options, queue, safeCall } = this.#client
+    if (error.statusCode === 429) queue.keepPace()
+    this.#reset()
+    this.#failures++
+    this.#timer = startTimer(() => this.#retry(), backoffMs(this.#failures, options))
+    safeCall(() => options.onError?.(error))
+    this.#interrupt(error)
+  }
+
+  #interrupt (error: ReplyError | ClientError): void {
+    const { receivers, safeCall } = this.#client
+    if (this.#procedure && receivers.has(this)) safeCall(() => this.#options.onInterrupt?.(error))
+  }
+
+  #deliver (message: Fields): void {
+    const { options, safeCall } = this.#client
+    if (isKeptTopic(message['$topic'])) {
+      // Resuming from before a message without a position could repeat it, so start over instead.
+      const field = this.#procedure ? 'position' : options.position ?? 'position'
+      this.position = message[field] as string | undefined ?? ''
+    }
+    safeCall(() => this.#options.onMessage?.(this.#procedure ? message['$message'] : message))
+  }
+
+  /** Ends the join with an error. Without `onError` it is reported like an error of a listener. */
+  #fail (error: ReplyError | ClientError): void {
+    this.#end()
+    this.#client.safeCall(() => {
+      if (!this.#options.onError) throw error
+      return this.#options.onError(error)
+    })
+  }
+
+  #end (): void {
+    this.#reset()
+    this.#client.receivers.delete(this)
+  }
+
+  /** Abandons the current attempt, whatever its phase. */
+  #reset (): void {
+    clearTimeout(this.#timer)
+    this.#client.queue.settle(this.#attempt, false)
+    this.#listenTo(undefined)
+  }
+
+  /** Sets `#ref` and `#topics`, by which the client finds this join for a message. */
+  #listenTo (ref: string | undefined, topics?: readonly string[]): void {
+    if (this.#ref) removeKeys(this.#client, this, [this.#ref, ...this.#topics])
+    this.#ref = ref
+    this.#topics = new Set(topics)
+    if (ref) addKeys(this.#client, this, [ref, ...this.#topics])
+  }
+
+  #isClientClosed (): boolean {
+    return this.#client.connection.state.status === 'closed'
+  }
+}
+
+/**
+ * Copies the arrays, plain objects and bytes of a request. It is encoded again for each attempt,
+ * and the caller may have reused them by then. `structuredClone` is missing in React Native, and
+ * throws for the proxies of Vue.
+ */
+function deepCopy<T> (value: T): T {
+  if (Array.isArray(value) || value instanceof Uint8Array) return value.map(deepCopy) as T
+  if (value?.constructor !== Object) return value
+  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, deepCopy(item)])) as T
+}

@@ -1,0 +1,99 @@
+// Derives the types of `api` from the procedures of a route.
+
+import type { Signature } from '../../wire/procedure.ts'
+import type { ReplyError } from '../../wire/reply.ts'
+import type { ClientError } from '../client-error.ts'
+import type { JoinOptions } from '../types.ts'
+
+/** A route's procedures as its client sees them. */
+// The type maps `keyof Procedures` directly, so that editors lead from a call to its handler.
+export type Api<Procedures> = {
+  readonly [Name in keyof Procedures]: Procedures[Name] extends Signed
+    ? Reference<Procedures[Name]['~signature']>
+    : Api<Procedures[Name]>
+}
+
+interface Signed { readonly '~signature': Signature }
+
+type Reference<S extends Signature> =
+  S['kind'] extends 'query' ? QueryReference<S['input'], S['output'], S['errors']>
+    : S['kind'] extends 'mutation' ? MutationReference<S['input'], S['output'], S['errors']>
+      : S['kind'] extends 'stream' ? StreamReference<S['input'], S['message'], S['errors']>
+        : JoinReference<S['input'], S['output'], S['message'], S['errors']>
+
+/** A query of a route. Call it, or pass it to `queryOf`. */
+export interface QueryReference<Input, Output, Errors = unknown> {
+  (input: Input, options?: CallOptions): Promise<Output>
+  /** Exists only in the types. */
+  readonly '~signature': Signature<'query', Input, Output, never, Errors>
+}
+
+/** A mutation of a route. Call it. */
+export interface MutationReference<Input, Output, Errors = unknown> {
+  (input: Input, options?: CallOptions): Promise<Output>
+  /** Exists only in the types. */
+  readonly '~signature': Signature<'mutation', Input, Output, never, Errors>
+}
+
+/** A stream of a route. Pass it to `readStream` or `useStream`. */
+export interface StreamReference<Input, Message, Errors = unknown> {
+  /** Exists only in the types. */
+  readonly '~signature': Signature<'stream', Input, void, Message, Errors>
+}
+
+/** A join of a route. Pass it to `joinRoom` or `useJoin`. */
+export interface JoinReference<Input, Result, Message, Errors = unknown> {
+  /** Exists only in the types. */
+  readonly '~signature': Signature<'join', Input, Result, Message, Errors>
+}
+
+/** The input of a procedure: `InputOf<typeof api.cards.move>`. */
+export type InputOf<P extends Signed> = P['~signature']['input']
+/** The result of a query, a mutation or a join. */
+export type OutputOf<P extends Signed> = P['~signature']['output']
+/** The messages of a stream or a join. */
+export type MessageOf<P extends Signed> = P['~signature']['message']
+
+/** The declared errors of a procedure, or of all procedures in a group. */
+export type DeclaredError<P> = P extends Signed
+  ? ErrorsIn<P['~signature']['errors']>
+  : { [Name in keyof P]: DeclaredError<P[Name]> }[keyof P]
+
+type ErrorsIn<Errors> = {
+  [Code in keyof Errors]: ReplyError & { readonly code: Code, readonly data: Errors[Code] }
+}[keyof Errors]
+
+/** The options of a query or a mutation. */
+// With `object`, it accepts the context that TanStack Query passes to `mutationFn`. So `client`,
+// `meta` and `mutationKey` can never be names of options.
+export type CallOptions = object & {
+  /** Rejects the call when it is aborted, and aborts `call.signal` on the server. */
+  readonly signal?: AbortSignal | undefined
+  /** Cancels the call after this time. Default: 10,000, or 60,000 with `retry`. */
+  readonly timeoutMs?: number | undefined
+  /** Resends the call after each reconnect. Its handler must be idempotent. Default: false. */
+  readonly retry?: boolean | undefined
+  /** The idempotency key, `call.ref` on the server: 1 to 64 characters. Default: a random one. */
+  readonly ref?: string | undefined
+}
+
+/** The options of `readStream`. */
+export type StreamOptions = object & {
+  /** Makes the loop throw when it is aborted, and aborts `call.signal` on the server. */
+  readonly signal?: AbortSignal | undefined
+  /** Cancels the stream if it has not ended after this time. Default: no limit. */
+  readonly timeoutMs?: number | undefined
+  /** How many messages the server may send ahead of the loop: at least 1. Default: 128. */
+  readonly window?: number | undefined
+}
+
+/** The options of `joinRoom`. */
+export interface JoinRoomOptions<Message, Result> extends JoinOptions<Message, Result> {
+  /** Called when the server has ended the join cleanly, after its last message. */
+  readonly onEnd?: () => void
+  /**
+   * Called when the join is not in effect and will be retried: after a disconnect, a 5xx error or
+   * 429. Until the next `onJoin`, its data is stale and its locks are released.
+   */
+  readonly onInterrupt?: (error: ReplyError | ClientError) => void
+}

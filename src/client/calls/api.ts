@@ -1,0 +1,64 @@
+import { createProxy, targetOf } from '../../wire/api-proxy.ts'
+import { reviveDates } from '../../wire/dates.ts'
+import { ReplyError } from '../../wire/reply.ts'
+import type { Api, DeclaredError } from './api-types.ts'
+import { sendCall } from './call.ts'
+import type { ClientContract } from '../contract.ts'
+import { isJoinControl, kInternals, type ClientInternals, type Fields } from '../internals.ts'
+import { offerToReceivers } from './receiver-index.ts'
+import type { Client } from '../types.ts'
+
+/**
+ * Returns the typed procedures of a client's route. For one client, the result and each of its
+ * members are the same object every time.
+ *
+ * @example
+ * const api = createApi(connect<ContractOf<typeof route>>(url))
+ * const card = await api.cards.move({ cardId, column: 'done' }, { signal })
+ */
+export function createApi<
+  C extends ClientContract & { readonly Procedures: unknown }, F extends string, R extends string
+> (client: Client<C, F, R>): Api<C['Procedures']> {
+  const internals = (client as { [kInternals]?: () => ClientInternals })[kInternals]?.()
+  if (!internals) throw new TypeError('createApi needs a client from connect()')
+
+  internals.intercept ??= (message) => intercept(internals, message)
+  internals.api ??= createProxy((path) => ({ client: internals, path }), sendCall)
+  return internals.api as Api<C['Procedures']>
+}
+
+/** Revives the dates of a procedure's frame, and passes its messages to joins and streams only. */
+function intercept (client: ClientInternals, message: Fields): boolean {
+  const isCallMessage = message['$message'] !== undefined || message['$to'] !== undefined
+  if (isCallMessage || isJoinControl(message)) reviveDates(message)
+  if (!isCallMessage) return false
+  offerToReceivers(client, message)
+  return true
+}
+
+type CodeOf<Declared> = Declared extends { readonly code: infer Code extends string } ? Code : never
+
+/**
+ * True for a declared error of this procedure, or of one in this group, with this code. Without
+ * `code`, true for any of its declared errors.
+ *
+ * @example
+ * if (isDeclaredError(error, api.cards.move, 'COLUMN_FULL')) show(error.data.limit)
+ */
+export function isDeclaredError<P, Code extends CodeOf<DeclaredError<P>>> (
+  error: unknown, procedure: P, code?: Code
+): error is Extract<DeclaredError<P>, { readonly code: Code }> {
+  const path = pathOf(procedure, 'isDeclaredError')
+  if (!(error instanceof ReplyError) || error.procedure === undefined) return false
+  // The server sends `data`, if only null, exactly for the declared codes.
+  if (error.data === undefined) return false
+  if (code !== undefined && error.code !== code) return false
+  return path === '' || `${error.procedure}.`.startsWith(`${path}.`)
+}
+
+/** Returns the path of a member of `api`. Throws for any other value, and names the caller. */
+export function pathOf (procedure: unknown, caller: string): string {
+  const target = targetOf(procedure)
+  if (!target) throw new TypeError(`${caller} needs a procedure from createApi() or createCaller()`)
+  return target.path
+}

@@ -1,0 +1,35 @@
+import { ActiveJoin } from './active-join.ts'
+import type { JoinReference, JoinRoomOptions } from './api-types.ts'
+import { buildCall, requireTarget } from './call.ts'
+import type { Subscription } from '../types.ts'
+
+// This is not an overload of `join`, because TypeScript 7 explains a mistake by the last overload
+// only. The errors of one of the two would mislead.
+
+/**
+ * Calls a procedure that is a join. The client joins again after each reconnect, until you call
+ * `leave`, or the subscription ends with `onEnd` or `onError`.
+ *
+ * Throws when the input cannot be encoded.
+ *
+ * @example
+ * const board = joinRoom(api.boards.watch, { boardId }, {
+ *   onJoin: ({ result }) => showBoard(result),
+ *   onMessage: (change) => applyChange(change)
+ * })
+ * board.leave()
+ */
+export function joinRoom<Input, Result, Message> (
+  procedure: JoinReference<Input, Result, Message>,
+  input: NoInfer<Input>,
+  options: NoInfer<JoinRoomOptions<Message, Result>> = {}
+): Subscription {
+  const target = requireTarget(procedure, 'joinRoom')
+  const call = buildCall(target, input, { kind: 'join' })
+  const untyped = options as JoinRoomOptions<unknown, unknown>
+  const active = new ActiveJoin(target.client, call, untyped, target.path)
+  return {
+    leave: () => active.leave(),
+    get position () { return active.position }
+  }
+}

@@ -1,0 +1,393 @@
+import { HANDOVER_PARAMETER } from '../../wire/handover.ts'
+import { BYTES_PER_ANNOUNCED_PING, TEXT_PING } from '../../wire/text-ping.ts'
+import { backoffMs, shouldGiveUp, STABLE_CONNECTION_MS } from '../backoff.ts'
+import { ABNORMAL, isRetryable, NORMAL } from '../close-causes.ts'
+import type { Payload } from '../codecs.ts'
+import { DEFAULT_CONNECT_TIMEOUT_MS, DEFAULT_MAX_WAIT_MS } from '../defaults.ts'
+import { environment, startTimer, type Timer } from '../environment.ts'
+import { ExtraAttempts, MAX_DELAY_MS } from './extra-attempts.ts'
+import { ON_TIMEOUT, TRIAL } from './fallback-symbols.ts'
+import { listen } from '../listen.ts'
+import { watchPage } from './page-events.ts'
+import { createRef } from '../ref.ts'
+import type { SafeCall } from '../safe-call.ts'
+import { ASLEEP_MS, ServerProbe, type ProbeOptions } from './server-probe.ts'
+import type {
+  ClientState,
+  ConnectionEnd,
+  Failure,
+  LinkOptions,
+  Url,
+  UrlFunction,
+  WebSocketConstructor,
+  WebSocketLike
+} from '../types.ts'
+import { readUpgradeStatus, withHttpStatus, type SocketErrorEvent } from './upgrade-status.ts'
+
+/** The `readyState` of an open WebSocket. */
+const OPEN = 1
+
+interface Socket extends WebSocketLike {
+  binaryType: string
+  readonly protocol: string
+  readonly [TRIAL]?: boolean
+  readonly [ON_TIMEOUT]?: () => void
+  onopen: (event: unknown) => void
+  onerror: (event?: SocketErrorEvent) => void
+  onmessage: (event: { readonly data: string | ArrayBuffer }) => void
+  onclose: (event: ConnectionEnd) => void
+}
+
+export interface ReconnectorEvents {
+  /** A socket has opened. Called before `onStateChange`. */
+  readonly onOpen: (protocol: string) => void
+  /** The client is closing a working connection. What is sent now precedes the close frame. */
+  readonly onBeforeClose: () => void
+  /** The user is leaving the page, which may never connect again. */
+  readonly onLeave: () => void
+  readonly onFrame: (data: string | ArrayBuffer) => void
+  readonly onStateChange: () => void
+}
+
+/** Keeps one WebSocket connected: opens it, replaces it after a backoff, and owns the state. */
+export class Reconnector {
+  /** Each change replaces the object, as `useSyncExternalStore` requires. */
+  state: ClientState = { status: 'connecting', attempt: 1 }
+  /** Why the latest connection or attempt has ended. Undefined until one has. */
+  lastEnd: ConnectionEnd | undefined
+  /** The size of the frames since any stream's latest `$ack`. Text counts with its length. */
+  newBytes = 0
+  /** When any stream last sent an `$ack`, by `performance.now`. */
+  ackedAt = 0
+  /** The frame with which a server announces its shutdown. Undefined without `handover`. */
+  readonly handoverToken: string | undefined
+  readonly #url: Url | UrlFunction
+  readonly #options: LinkOptions & { readonly WebSocket: WebSocketConstructor }
+  readonly #events: ReconnectorEvents
+  readonly #safeCall: SafeCall
+  readonly #probe: ServerProbe
+  readonly #extraAttempts: ExtraAttempts
+  /** Aborted when the client is closed, which removes its event listeners. */
+  readonly #lifetime = new AbortController()
+  #socket: Socket | undefined
+  /** Identifies the current attempt and its connection. Aborted when they end. */
+  #attempt: AbortController | undefined
+  /** The connect timeout while connecting, and the backoff while waiting. */
+  #timer: Timer | undefined
+  /** When the latest backoff ends, by `Date.now` and by `performance.now`. */
+  #backoff = { until: 0, dueAt: 0 }
+  /** True when a call has added the current attempt to those of the backoff. */
+  #isExtra = false
+  /** True when a call was made during the current attempt, so that its failure adds another. */
+  #hasLateCall = false
+  /** The number of consecutive failures, and the times of the first and the last of them. */
+  #failures = 0
+  #firstFailureAt = 0
+  #lastFailureAt = 0
+  /** When the latest connection opened. 0 when none has. */
+  #openedAt = 0
+  /** True while the client is disconnected because its page is in the back/forward cache. */
+  #isSuspended = false
+
+  constructor (
+    url: Url | UrlFunction,
+    options: LinkOptions,
+    probeOptions: ProbeOptions,
+    events: ReconnectorEvents,
+    safeCall: SafeCall
+  ) {
+    const { WebSocket = environment.WebSocket } = options
+    // A client that starts closed never uses the class, so server-side rendering can create one.
+    if (!WebSocket && !options.signal?.aborted) {
+      throw new TypeError('There is no global WebSocket. Pass { WebSocket } from the ws package')
+    }
+    if (options.handover === true) this.handoverToken = `${HANDOVER_PARAMETER}=${createRef()}`
+    this.#url = url
+    this.#options = { ...options, WebSocket: WebSocket as WebSocketConstructor }
+    this.#events = events
+    this.#safeCall = safeCall
+    this.#probe = new ServerProbe(probeOptions, (reason) => this.#fail(reason))
+    this.#extraAttempts = new ExtraAttempts(options, () => this.#connect(true))
+  }
+
+  /** The socket, while data can be sent on it. Undefined during the closing handshake too. */
+  get openSocket (): WebSocketLike | undefined {
+    return this.#socket?.readyState === OPEN ? this.#socket : undefined
+  }
+
+  /** Never negative, because Node warns about a timer with a negative delay. */
+  get #backoffLeftMs (): number {
+    return Math.max(0, this.#backoff.dueAt - performance.now())
+  }
+
+  /** Starts the first attempt. It emits an event immediately, so the constructor cannot do it. */
+  start (): void {
+    const { signal } = this.#options
+    const abort = (): void => this.close(NORMAL, 'aborted')
+    listen(signal, 'abort', abort, this.#lifetime.signal)
+    watchPage({
+      onWake: () => this.wake(),
+      onHide: this.#events.onLeave,
+      onFreeze: () => this.#suspend(),
+      onShow: () => this.#resume()
+    }, this.#lifetime.signal)
+    if (signal?.aborted) abort()
+    else void this.#connect()
+  }
+
+  /** Sends a frame. Does nothing without an open socket. */
+  send (payload: Payload): void {
+    // A large message may come back, as an echo or a broadcast, although it is not a request.
+    if (payload.length >= BYTES_PER_ANNOUNCED_PING) this.introducePings()
+    this.#probe.sent(payload.length)
+    this.openSocket?.send(payload)
+  }
+
+  /** Confirms the server's handover, after which the queue keeps new messages. */
+  confirmHandover (token: string): void {
+    this.send(token)
+    // Firefox closes a page's sockets before `pagehide`. The listener is added only now, because it
+    // can keep the page out of the back/forward cache.
+    const connection = this.#attempt
+    if (connection) listen(environment, 'beforeunload', this.#events.onLeave, connection.signal)
+  }
+
+  /** Call before sending a message whose response may be large. See `ServerProbe.introduce`. */
+  introducePings (): void {
+    this.#probe.introduce()
+  }
+
+  /** Called for a call of the application. Tries to connect soon, and leaves the backoff alone. */
+  addAttempt (): void {
+    const { state } = this
+    if (state.status === 'connecting') this.#hasLateCall = true
+    else if (state.status === 'waiting' && !this.#isSuspended) this.#extraAttempts.request(state)
+  }
+
+  /** Resets the backoff. Reconnects immediately when waiting, and checks an open connection. */
+  wake (): void {
+    if (this.#isSuspended) return
+    this.#failures = 0
+    this.#isExtra = false
+    if (this.state.status === 'waiting') void this.#connect()
+    else if (this.state.status === 'open') this.#probe.wake()
+  }
+
+  close (code: number, reason: string): void {
+    this.#events.onBeforeClose()
+    // Throws for an invalid code, before the state changes.
+    this.#socket?.close(code, reason)
+    this.#closePermanently({ code, reason })
+  }
+
+  /** Disconnects a frozen page, whose socket Chromium would keep open and answer pings on. */
+  #suspend (): void {
+    if (this.state.status === 'waiting') return
+    // The page may never be shown again, so its queue is sent as for `close`.
+    this.#events.onBeforeClose()
+    this.#discardSocket()
+    this.#isSuspended = true
+    this.lastEnd = { code: ABNORMAL, reason: 'frozen' }
+    this.#setState({ status: 'waiting', until: Date.now(), ...this.lastEnd })
+  }
+
+  #resume (): void {
+    if (!this.#isSuspended) return
+    this.#isSuspended = false
+    this.wake()
+  }
+
+  async #connect (isExtra = false): Promise<void> {
+    const { WebSocket, protocols } = this.#options
+    const url = this.#url
+    const attempt = new AbortController()
+    this.#attempt = attempt
+    this.#isExtra = isExtra
+    this.#extraAttempts.cancel()
+    this.#startConnectTimeout()
+    this.#setState({ status: 'connecting', attempt: this.#failures + 1 })
+    try {
+      // Let `connect` return first, because the `url` function may refer to the client.
+      await Promise.resolve()
+      if (attempt !== this.#attempt) return
+      const address = typeof url === 'function' ? await url({ signal: attempt.signal }) : url
+      if (attempt !== this.#attempt) return
+      this.#attach(new WebSocket(this.#withHandoverToken(address), protocols) as Socket)
+    } catch (error) {
+      if (attempt !== this.#attempt) return
+      const end = { code: ABNORMAL, reason: 'failed', error }
+      // An invalid fixed URL stays invalid, whereas a function may return a better one.
+      if (typeof url === 'function') this.#handleEnd(end)
+      else this.#closePermanently(end)
+    }
+  }
+
+  #withHandoverToken (url: Url): Url {
+    if (!this.handoverToken) return url
+    // A browser's WebSocket rejects a fragment, but `fetch` would leave out all that follows it.
+    const address = String(url).replace(/#.*/s, '')
+    return `${address}${address.includes('?') ? '&' : '?'}${this.handoverToken}`
+  }
+
+  /**
+   * An extra attempt whose socket hangs must not delay the scheduled one, which therefore replaces
+   * it. One that still waits for its URL becomes the scheduled one: the `url` function may be
+   * spending a refresh token, and must not be interrupted or run twice at once.
+   */
+  #startConnectTimeout (): void {
+    const { connectTimeoutMs = DEFAULT_CONNECT_TIMEOUT_MS } = this.#options
+    const backoffLeftMs = this.#isExtra ? this.#backoffLeftMs : Infinity
+    clearTimeout(this.#timer)
+    this.#timer = startTimer(() => {
+      if (connectTimeoutMs <= backoffLeftMs) {
+        this.#socket?.[ON_TIMEOUT]?.()
+        this.#fail('timeout')
+      } else if (this.#socket) {
+        this.#discardSocket()
+        void this.#connect()
+      } else {
+        this.#isExtra = false
+        this.#startConnectTimeout()
+      }
+    }, Math.min(connectTimeoutMs, backoffLeftMs))
+  }
+
+  #attach (socket: Socket): void {
+    this.#socket = socket
+    // A discarded socket can still emit events. Its listeners stay attached, because ws throws an
+    // `error` event that has no listener.
+    const whileCurrent = <E>(listener: (event: E) => void) => (event: E): void => {
+      if (socket === this.#socket) listener(event)
+      // React Native on Android opens a socket that was closed while it was connecting. Other
+      // sockets are left alone: in Node 22, closing one that is not open emits an error.
+      else if (socket.readyState === OPEN) socket.close()
+    }
+    socket.binaryType = 'arraybuffer'
+    socket.onopen = whileCurrent(() => this.#handleOpen(socket))
+    socket.onmessage = whileCurrent(({ data }) => {
+      this.#probe.received(data === TEXT_PING)
+      this.newBytes += typeof data === 'string' ? data.length : data.byteLength
+      this.#events.onFrame(data)
+    })
+    // Only a `PollingWebSocket` has `httpStatus` in this event.
+    socket.onclose = whileCurrent(({ code, reason, httpStatus }) => {
+      this.#handleEnd(withHttpStatus({ code, reason }, httpStatus))
+    })
+    // Node 22 (undici 6) emits no `close` event for a connection that never opened.
+    socket.onerror = whileCurrent((event) => {
+      if (this.state.status === 'open') return
+      const end = { code: ABNORMAL, reason: 'failed' }
+      this.#handleEnd(withHttpStatus(end, readUpgradeStatus(event)))
+    })
+  }
+
+  #handleOpen (socket: Socket): void {
+    const open: ClientState = { status: 'open' }
+    clearTimeout(this.#timer)
+    this.#openedAt = Date.now()
+    this.#hasLateCall = false
+    this.#probe.start()
+    this.state = open
+    this.#events.onOpen(socket.protocol)
+    // The application's `onOpen` may have closed the client.
+    if (this.state === open) this.#events.onStateChange()
+  }
+
+  /** Ends the attempt or the connection for a reason that the client has detected itself. */
+  #fail (reason: string): void {
+    this.#handleEnd({ code: ABNORMAL, reason })
+  }
+
+  /** Schedules the next attempt after a failed one or a disconnect, or closes the client. */
+  #handleEnd (end: ConnectionEnd): void {
+    const { shouldReconnect = isRetryable, giveUp } = this.#options
+    const isOffline = environment.navigator?.onLine === false
+    const wasOpen = this.state.status === 'open'
+    const hasTrialFailed = this.#socket?.[TRIAL] && !wasOpen
+    this.#discardSocket()
+    this.lastEnd = end
+    if (hasTrialFailed) {
+      void this.#connect(this.#isExtra)
+      return
+    }
+    const wasStable = wasOpen && Date.now() - this.#openedAt >= STABLE_CONNECTION_MS
+    if (this.#isExtra && !wasStable && this.#backoffLeftMs > 0) {
+      return this.#handleExtraEnd(end, wasOpen)
+    }
+    const failure = this.#countFailure(end, isOffline, wasStable)
+
+    if (!this.#safeCall(() => shouldReconnect(end))) return this.#closePermanently(end)
+    if (!isOffline && this.#safeCall(() => shouldGiveUp(failure, giveUp))) {
+      const reason = `gave up after ${failure.attempts} attempts: ${end.reason || end.code}`
+      return this.#closePermanently(withHttpStatus({ ...end, reason }, end.httpStatus))
+    }
+    // `shouldReconnect` or `giveUp` may have closed the client.
+    if (this.state.status === 'closed') return
+
+    // Without a network, use the longest backoff: the `online` event cuts it short.
+    const waitMs = backoffMs(isOffline ? Infinity : failure.attempts, this.#options, end.code)
+    this.#backoff = { until: this.#lastFailureAt + waitMs, dueAt: performance.now() + waitMs }
+    this.#wait(end, waitMs)
+  }
+
+  /** Resumes the backoff. An extra attempt is no failure, but the server may end the client. */
+  #handleExtraEnd (end: ConnectionEnd, wasOpen: boolean): void {
+    const { shouldReconnect = isRetryable } = this.#options
+    if (wasOpen && !this.#safeCall(() => shouldReconnect(end))) this.#closePermanently(end)
+    if (this.state.status !== 'closed') this.#wait(end, this.#backoffLeftMs)
+  }
+
+  #wait (end: ConnectionEnd, waitMs: number): void {
+    this.#timer = startTimer(() => this.#connect(), waitMs)
+    if (this.#hasLateCall && waitMs > MAX_DELAY_MS) this.#extraAttempts.request(end)
+    this.#hasLateCall = false
+    const { until } = this.#backoff
+    this.#setState(withHttpStatus({ status: 'waiting', until, ...end } as const, end.httpStatus))
+  }
+
+  /** Counts consecutive failures. Time without a network or asleep must not lead to giving up. */
+  #countFailure (end: ConnectionEnd, isOffline: boolean, wasStable: boolean): Failure {
+    const {
+      connectTimeoutMs = DEFAULT_CONNECT_TIMEOUT_MS, maxWaitMs = DEFAULT_MAX_WAIT_MS
+    } = this.#options
+    const now = Date.now()
+    // While the computer is awake, failures are at most one backoff and one attempt apart.
+    const hasSlept = now - this.#lastFailureAt > maxWaitMs + connectTimeoutMs + ASLEEP_MS
+
+    if (isOffline) this.#failures = 0
+    else if (wasStable || hasSlept) this.#failures = 1
+    else this.#failures++
+    if (this.#failures === 1) this.#firstFailureAt = now
+    this.#lastFailureAt = now
+    return withHttpStatus({
+      ...end,
+      attempts: this.#failures,
+      elapsedMs: now - this.#firstFailureAt,
+      opened: this.#openedAt > 0
+    }, end.httpStatus)
+  }
+
+  #closePermanently (end: ConnectionEnd): void {
+    if (this.state.status === 'closed') return
+    this.#discardSocket()
+    this.#lifetime.abort()
+    this.lastEnd = end
+    this.#setState(withHttpStatus({ status: 'closed', ...end } as const, end.httpStatus))
+  }
+
+  #discardSocket (): void {
+    const socket = this.#socket
+    clearTimeout(this.#timer)
+    this.#probe.stop()
+    this.#extraAttempts.cancel()
+    this.#attempt?.abort()
+    this.#attempt = undefined
+    this.#socket = undefined
+    socket?.close()
+  }
+
+  #setState (state: ClientState): void {
+    this.state = state
+    this.#events.onStateChange()
+  }
+}

@@ -1,0 +1,275 @@
+import { createHash, randomUUID } from 'node:crypto'
+import type { FastifyInstance } from 'fastify'
+import type { RouteContext } from '../../connection/ports.ts'
+import type { AnyHandler } from '../../handler/handler.ts'
+import { buildDispatchTable } from '../../connection/dispatch.ts'
+import { warnOnce } from '../../connection/log.ts'
+import { FST_WEBSOCK_UNHANDLED } from '../../errors.ts'
+import { PreparedMessage } from '../../transport/prepared-message.ts'
+import { buildMessageDispatch } from '../../messages/callbacks.ts'
+import { buildCheck, type Check } from '../../schemas/check.ts'
+import type { MessageCompilers } from '../../schemas/compilers.ts'
+import { buildDecode, passInvalidAsRaw } from '../../messages/decode.ts'
+import { limitDepth, type DepthLimit } from '../../messages/depth.ts'
+import { buildEncode, buildEncodeWith, type EncodeOptions } from '../../messages/encode.ts'
+import { findUnhandled } from '../../messages/handled.ts'
+import { watchRefinements } from '../../schemas/json-schema/ignored-refinements.ts'
+import { buildInfoCheck } from '../../messages/info.ts'
+import { buildJsonCodec } from '../../messages/json-codec.ts'
+import { hasOpenMember } from '../../schemas/open-members.ts'
+import { buildQuestions } from '../../messages/questions.ts'
+import { buildParse } from '../../messages/parse.ts'
+import type { RequestKinds } from '../../replies/kinds.ts'
+import { buildOutgoing } from '../../messages/requests/outgoing.ts'
+import {
+  buildOverwriteWarning, buildStringAsObjectWarning, buildUnstrippedWarning, warnOfLoopholes,
+  warnOfPromises, warnOfSkippedValidation
+} from '../../messages/schema-warnings.ts'
+import { buildSplit } from '../../messages/split.ts'
+import { buildAnswersTextPing } from '../../messages/text-ping.ts'
+import { isTypeToken } from '../../schemas/typed.ts'
+import { logExceptions } from '../../messages/validator-log.ts'
+import { isCodec, type AnyCodec, type TextCodec } from '../../../wire/codec.ts'
+import type { PluginContext, MountedRoute } from '../route.ts'
+import type { CompilerOptions } from './compiler-options.ts'
+import { schemasOf } from '../../procedures/define.ts'
+import { mayAcceptUndeclared } from '../../schemas/open-objects.ts'
+import { warnOfDuplicateIds } from './id-warnings.ts'
+import { addProcedures, buildCallWatcher } from './route-procedures.ts'
+import { buildRequests, checkMapError, checkRequestKinds } from './route-replies.ts'
+import { compileSchema, readSchemas, type RouteSchemas } from './route-schemas.ts'
+import { buildMessageCompilers } from './schema-compilers.ts'
+
+/** Returns the route context for the connections that negotiated this subprotocol. */
+export type RouteContexts = (subprotocol: string | null) => RouteContext
+
+/**
+ * Compiles a route's message schemas, and builds the context that its connections share. There is
+ * one context per codec, so that a broadcast is encoded once for each.
+ *
+ * @throws FST_WEBSOCK_INVALID_SCHEMA or FST_WEBSOCK_UNHANDLED.
+ */
+export function buildRouteContexts (
+  route: MountedRoute, plugin: PluginContext, compilerOptions: CompilerOptions
+): RouteContexts {
+  const { name, instance, declared } = route
+  const schemas = readSchemas(declared, name)
+  const compilers = buildMessageCompilers(instance, declared, compilerOptions)
+  const contexts = buildPerCodec(route, buildFor(route, plugin, schemas, compilers))
+  warnOfDuplicateIds(instance, { route: declared.url }, listSchemas(schemas, route), compilers)
+  return contexts
+}
+
+function buildPerCodec (
+  { options: { codec } }: MountedRoute, build: (codec: AnyCodec | undefined) => RouteContext
+): RouteContexts {
+  if (codec === undefined || isCodec(codec)) {
+    const context = build(codec)
+    return () => context
+  }
+  const contexts = new Map<string | null, RouteContext>(
+    Object.entries(codec).map(([subprotocol, own]) => [subprotocol, build(own)])
+  )
+  // The upgrade is rejected unless the client offers one of these subprotocols.
+  return (subprotocol) => contexts.get(subprotocol) as RouteContext
+}
+
+/** Compiles the schemas, and returns the function that builds the context for a codec. */
+function buildFor (
+  route: MountedRoute, plugin: PluginContext, schemas: RouteSchemas, compilers: MessageCompilers
+): (codec: AnyCodec | undefined) => RouteContext {
+  const { name, instance, declared, procedures } = route
+  const handler = declared.websocketHandler as AnyHandler
+  const { send } = schemas
+  const checks = buildChecks(schemas, compilers, route)
+  const { check, checkInfo } = checks
+  const kinds = checkHandler(route, schemas, compilers)
+  if (schemas.receive !== undefined) warnOfLoopholes(route, handler, schemas.receive, compilers)
+  const shared = buildShared(route, plugin)
+  const meter = shared.telemetry.requests
+  for (const kind of schemas.kinds ?? []) meter.declare(kind.name, kind.isJoin)
+  for (const [path, { kind }] of procedures ?? []) meter.declare(path, kind === 'join', kind)
+  const hashOf = (schema: object | undefined): () => string =>
+    buildSchemaHash(instance, schema, compilers.isJsonSchema(schema ?? {}))
+  const schemaHash = hashOf(send)
+  const messages = buildMessageDispatch({
+    handler,
+    unhandled: (ws) => warnOnce(shared, () => ws.log, 'message'),
+    refused: (kind, ws) => shared.telemetry.messageRefused(kind, ws)
+  })
+  const watchCalls = buildCallWatcher(handler, procedures !== undefined, name, () => instance.log)
+  const sendCompilers: MessageCompilers = {
+    ...compilers,
+    onOverwrite: buildOverwriteWarning(route),
+    onStringAsObject: buildStringAsObjectWarning(route, compilers),
+    onUncopied: buildUnstrippedWarning(route, () => mayAcceptUndeclared(send ?? {}, compilers))
+  }
+  return (own) => {
+    const json = own === undefined
+    const codec = own ?? buildJsonCodecOf(instance)
+    const encodesMessages = (send ?? kinds ?? procedures) !== undefined
+    const decoder = limitDepth(codec, json, depthLimitOf(route, encodesMessages))
+    const encoding = { codec, json, compilers }
+    const sending = { codec, json, compilers: sendCompilers, schema: send }
+    const rest = kinds !== undefined && check !== undefined
+      ? buildRequests(kinds, check, encoding, name)
+      : { parse: check && buildParse(check), replies: undefined }
+    const { parse, replies } = procedures === undefined
+      ? rest
+      : addProcedures(procedures, rest, { ...encoding, hashOf, log: () => instance.log }, name)
+    const decodeStrictly = watchCalls(buildDecode(decoder, parse))
+    const takesRaw =
+      procedures !== undefined && check === undefined && handler.handleIn !== undefined
+    const decode = takesRaw ? passInvalidAsRaw(decodeStrictly) : decodeStrictly
+    return {
+      ...shared,
+      ...buildSending(sending, checks, kinds, route),
+      split: buildSplit(decoder),
+      decode,
+      hasProcedures: procedures !== undefined,
+      replies,
+      schemaHash,
+      checkInfo,
+      dispatch:
+        buildDispatchTable(handler, messages, (ws) => warnOnce(shared, () => ws.log, 'info')),
+      hasBatchingCodec: parse !== undefined && codec.decodeAll !== undefined,
+      answersTextPing: buildAnswersTextPing(decoder, json, decode)
+    }
+  }
+}
+
+function listSchemas (
+  { kinds = [], ...ofMessages }: RouteSchemas, { procedures }: MountedRoute
+): Array<object | undefined> {
+  return [
+    ...Object.values(ofMessages),
+    ...kinds.map(({ schema }) => schema),
+    ...[...procedures?.values() ?? []].flatMap(schemasOf)
+  ]
+}
+
+/** Checks that the handler fits its schemas. Returns the kinds of its `replies` and `joins`. */
+function checkHandler (
+  { name, declared, instance, procedures }: MountedRoute,
+  schemas: RouteSchemas,
+  compilers: MessageCompilers
+): RequestKinds | undefined {
+  const handler = declared.websocketHandler as AnyHandler
+  const unhandled = findUnhandled(handler, schemas.receive, procedures !== undefined)
+  if (unhandled !== undefined) throw new FST_WEBSOCK_UNHANDLED(name, unhandled)
+  if (procedures !== undefined) checkMapError(handler, name)
+  return checkRequestKinds(handler, schemas, compilers, name, () => instance.log)
+}
+
+function depthLimitOf ({ options }: MountedRoute, encodesMessages: boolean): DepthLimit {
+  const { codec, maxMessageDepth: max } = options
+  if (codec === undefined || !encodesMessages) return { max, encoders: [] }
+  return { max, encoders: isCodec(codec) ? [codec] : Object.values(codec) }
+}
+
+type Shared = Pick<RouteContext,
+  'url' | 'server' | 'warned' | 'handler' | 'limits' | 'firstCallback' | 'topics' | 'io' |
+  'telemetry' | 'onSocketClosed' | 'onGone'>
+
+/** Builds the members that depend on neither the schemas nor the codec. */
+function buildShared (
+  { instance, declared, options }: MountedRoute, plugin: PluginContext
+): Shared {
+  const handler = declared.websocketHandler as AnyHandler
+  return {
+    url: declared.url,
+    server: instance,
+    warned: new Set(),
+    handler,
+    limits: options,
+    firstCallback: handler.guard === undefined ? 'handleIn' : 'guard',
+    topics: plugin.topics,
+    io: plugin.io,
+    telemetry: plugin.telemetry.routeOf(declared.url),
+    onSocketClosed: (connection) => plugin.registry.socketClosed(connection),
+    onGone: (connection) => plugin.registry.delete(connection)
+  }
+}
+
+interface Checks {
+  readonly check: Check | undefined
+  readonly checkAnswer: Check | undefined
+  readonly checkInfo: Check | undefined
+}
+
+function buildChecks (
+  { receive, info, answer }: RouteSchemas, compilers: MessageCompilers, route: MountedRoute
+): Checks {
+  const { name, instance, declared } = route
+  const compile = (
+    key: 'receive' | 'answer' | 'info', schema: object, build: typeof buildCheck
+  ): Check => {
+    let hasIgnoredRefinement = false
+    const watching = watchRefinements(compilers, () => { hasIgnoredRefinement = true })
+    const check = compileSchema(name, key, schema, () => build(schema, watching))
+    warnOfSkippedValidation(route, key, {
+      hasOpenMember: key !== 'info' && hasOpenMember(schema, compilers),
+      hasIgnoredRefinement
+    })
+    return check
+  }
+  const compileForClient = (key: 'receive' | 'answer', schema: object): Check => {
+    const watched = warnOfPromises(compile(key, schema, buildCheck), route, key, schema)
+    return logExceptions(watched, () => instance.log, { route: declared.url, schema: key })
+  }
+  const check = receive && compileForClient('receive', receive)
+  return {
+    check,
+    checkAnswer: answer === undefined ? check : compileForClient('answer', answer),
+    checkInfo: info && compile('info', info, buildInfoCheck)
+  }
+}
+
+function buildSending (
+  options: EncodeOptions, checks: Checks, kinds: RequestKinds | undefined, route: MountedRoute
+): Pick<RouteContext, 'encode' | 'encodeForTopic' | 'questions' | 'prepare' | 'prepareWith'> {
+  const { name, procedures } = route
+  const { schema, json } = options
+  const compiled = compileSchema(name, 'send', schema, () => buildEncode(options))
+  const plain = schema === undefined ? compiled : warnOfPromises(compiled, route, 'send', schema)
+  const { encode, encodeWith, encodeForTopic } = (kinds ?? procedures) === undefined
+    ? { encode: plain, encodeWith: buildEncodeWith(plain, options), encodeForTopic: undefined }
+    : buildOutgoing(plain, options, kinds?.hasJoins === true, procedures !== undefined)
+  const encodeBroadcast = encodeForTopic ?? encode
+  return {
+    encode,
+    encodeForTopic,
+    questions: buildQuestions({ ...checks, json, encode, encodeWith }),
+    prepare: (message, topic) => new PreparedMessage(encodeBroadcast(message, topic)),
+    prepareWith: encodeWith && ((message, field) => {
+      const finish = encodeWith(message, field)
+      return (value, tag) => new PreparedMessage(finish(value, tag))
+    })
+  }
+}
+
+/**
+ * Builds the function that returns a short hash of the `send` schema. Two schemas of another
+ * library can differ although their JSON is equal, so their hash is random and valid for this
+ * process only.
+ */
+function buildSchemaHash (
+  instance: FastifyInstance, schema: object | undefined, isJson: boolean
+): () => string {
+  let hash: string | undefined
+  return () => {
+    if (hash !== undefined) return hash
+    let text = isJson || isTypeToken(schema) ? JSON.stringify(schema) : randomUUID()
+    if (text?.includes('"$ref"')) text += JSON.stringify(instance.getSchemas())
+    hash = createHash('sha256').update(`${text}`).digest('base64url').slice(0, 6)
+    return hash
+  }
+}
+
+/** The JSON codec, with the instance's options against prototype poisoning. */
+export function buildJsonCodecOf ({ initialConfig }: FastifyInstance): TextCodec {
+  return buildJsonCodec({
+    protoAction: initialConfig.onProtoPoisoning ?? 'error',
+    constructorAction: initialConfig.onConstructorPoisoning ?? 'error'
+  })
+}

@@ -1,0 +1,83 @@
+import type { RouteOptions } from 'fastify'
+import { FST_WEBSOCK_INVALID_SCHEMA } from '../../errors.ts'
+import { messageOf } from '../../foreign-value.ts'
+import { pathOf, type RequestKind } from '../../replies/kinds.ts'
+import { BARE_SHAPE, isBareShape } from '../../schemas/bare-shape.ts'
+import { fromFluent } from '../../schemas/json-schema/subschemas.ts'
+
+/** The keys of `schema.websocket`. */
+export const SCHEMA_KEYS = ['receive', 'send', 'info', 'answer', 'replies', 'joins'] as const
+
+/** The contents of `schema.websocket`, checked and normalized. */
+export interface RouteSchemas {
+  readonly receive: object | undefined
+  readonly send: object | undefined
+  readonly info: object | undefined
+  readonly answer: object | undefined
+  /** The entries of `replies` and `joins`. Undefined if the route has neither. */
+  readonly kinds: readonly RequestKind[] | undefined
+}
+
+/** Reads `schema.websocket`. Throws FST_WEBSOCK_INVALID_SCHEMA. */
+export function readSchemas ({ schema }: RouteOptions, route: string): RouteSchemas {
+  const given = schema?.websocket ?? {}
+  // With a misspelt `receive` the route would accept every message.
+  const unknown = Object.keys(given).find((key) => !SCHEMA_KEYS.some((known) => known === key))
+  if (unknown !== undefined) {
+    const known = 'the known schemas are receive, send and info, and answer for `ws.ask`, and ' +
+      'replies and joins for requests'
+    throw new FST_WEBSOCK_INVALID_SCHEMA(route, unknown, known)
+  }
+  const read = (part: keyof typeof given): object | undefined =>
+    given[part] === undefined ? undefined : readSchema(given[part], part, route)
+  const { replies, joins } = given
+  return {
+    receive: read('receive'),
+    send: read('send'),
+    info: read('info'),
+    answer: read('answer'),
+    kinds: replies === undefined && joins === undefined
+      ? undefined
+      : [...readKinds(replies, false, route), ...readKinds(joins, true, route)]
+  }
+}
+
+function readKinds (table: unknown, isJoin: boolean, route: string): RequestKind[] {
+  if (table === undefined) return []
+  if (typeof table !== 'object' || table === null || Array.isArray(table)) {
+    const expected = 'it must be an object with the reply schema of each kind, as in { buy: Order }'
+    throw new FST_WEBSOCK_INVALID_SCHEMA(route, isJoin ? 'joins' : 'replies', expected)
+  }
+  return Object.entries(table).map(([name, schema]) =>
+    ({ name, isJoin, schema: readSchema(schema, pathOf({ name, isJoin }), route) }))
+}
+
+function readSchema (given: unknown, part: string, route: string): object {
+  // JSON Schema allows `true` (matches everything) and `false` (matches nothing).
+  if (typeof given === 'boolean') return given ? {} : { not: {} }
+  if (typeof given === 'object' && given !== null) return fromFluent(given)
+  // Schemas of some libraries are functions or classes.
+  if (typeof given === 'function') return given
+  throw new FST_WEBSOCK_INVALID_SCHEMA(route, part, 'it is not an object')
+}
+
+/** Runs `build`, and rethrows its error with the names of the route and the schema. */
+export function compileSchema<T> (
+  route: string, part: string, schema: object | undefined, build: () => T
+): T {
+  try {
+    return build()
+  } catch (cause) {
+    const why = explain(schema, cause)
+    throw Object.assign(new FST_WEBSOCK_INVALID_SCHEMA(route, part, why), { cause })
+  }
+}
+
+function explain (schema: object | undefined, cause: unknown): string {
+  // A schema of zod or another library, for a compiler that only knows JSON Schema.
+  if (typeof schema === 'function' || (schema !== undefined && '~standard' in schema)) {
+    return 'it is no JSON Schema. `app.setValidatorCompiler` and `app.setSerializerCompiler` ' +
+      'take compilers that know it, for zod those of fastify-type-provider-zod'
+  }
+  return isBareShape(schema) ? `it is ${BARE_SHAPE}` : messageOf(cause)
+}

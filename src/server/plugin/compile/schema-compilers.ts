@@ -1,0 +1,204 @@
+import createDefaultSerializer from '@fastify/fast-json-stringify-compiler'
+import type { FastifyInstance, RouteOptions } from 'fastify'
+import { ignoreRejection, isThenable } from '../../foreign-value.ts'
+import type { MessageCompilers, ValidateFunction } from '../../schemas/compilers.ts'
+import { locate, SharedIndexes, type Located } from '../../schemas/json-schema/references.ts'
+import { isLibrarySchema, type SchemaObject } from '../../schemas/json-schema/subschemas.ts'
+import type { CompilerOptions } from './compiler-options.ts'
+import { getDelegatingCompiler, getStrictCompiler, type ValidatorCompiler } from './strict-ajv.ts'
+
+type Compile<T> = (schema: object) => T
+type Serialize = (message: unknown) => string
+type SerializerCompiler = (route: {
+  schema: object
+  method: string
+  url: string
+  httpStatus: string
+}) => Serialize
+
+// Messages are compiled as bodies. TypeBox's compiler coerces every other part, and some compilers
+// reject a part that Fastify does not have.
+const HTTP_PART = 'body'
+
+// Only their names identify the compilers that Fastify creates.
+const DEFAULT_VALIDATOR_NAME = 'bound buildValidatorFunction'
+const DEFAULT_SERIALIZER_NAME = 'bound responseSchemaCompiler'
+
+const sharedIndexes = new WeakMap<CompilerOptions, SharedIndexes>()
+
+/**
+ * Why each compiler has rejected a schema. The fallbacks may compile a schema twice, and Ajv checks
+ * it against the meta-schema only the first time, so it would then accept an invalid one.
+ */
+const compileErrors = new WeakMap<ValidatorCompiler, WeakMap<object, unknown>>()
+
+/**
+ * Builds the compilers for a route's message schemas from those of the route or the instance, so
+ * that every type provider works.
+ */
+export function buildMessageCompilers (
+  instance: FastifyInstance,
+  route: RouteOptions,
+  options: CompilerOptions
+): MessageCompilers {
+  // Despite Fastify's type, it is undefined until the app sets it or a route needs it.
+  const given =
+    (route.validatorCompiler ?? instance.validatorCompiler) as ValidatorCompiler | undefined
+  const supportsJson = given === undefined || supportsJsonSchema(given)
+  const hasCustomValidator = given !== undefined &&
+    (given.name !== DEFAULT_VALIDATOR_NAME || options.customValidators.has(given))
+  const isJsonSchema = (schema: object): boolean => supportsJson && !isLibrarySchema(schema)
+  const withStrict: Compile<ValidateFunction> = (schema) =>
+    compile(getStrictCompiler(instance, options), schema, route.url)
+  const withPreferred = given !== undefined && supportsJson
+    ? chooseJsonValidator(given, hasCustomValidator, instance, route, options)
+    : undefined
+  const serializer = route.serializerCompiler ?? instance.serializerCompiler
+  const indexes = sharedIndexes.get(options) ?? new SharedIndexes()
+  sharedIndexes.set(options, indexes)
+  // Several checks and compilers read each schema, and indexing a large one would delay startup.
+  const locatedBySchema = new WeakMap<object, Located>()
+  return {
+    isJsonSchema,
+    hasCustomValidator,
+    hasCustomSerializer: serializer !== undefined && serializer.name !== DEFAULT_SERIALIZER_NAME,
+    locate (schema) {
+      const located =
+        locatedBySchema.get(schema) ?? locate(schema as SchemaObject, indexes.of(instance))
+      locatedBySchema.set(schema, located)
+      return located
+    },
+    validator (part, whole) {
+      if (isJsonSchema(whole)) return compileOrFallBack(part, whole, withPreferred, withStrict)
+      if (given !== undefined && (hasCustomValidator || !isLibrarySchema(whole))) {
+        return compile(given, part, route.url)
+      }
+      throw new TypeError("Fastify's default validator only supports JSON Schema")
+    },
+    serializer: buildSerializerCompiler(instance, route, options, isJsonSchema)
+  }
+}
+
+/**
+ * Decides how JSON Schemas are validated. Undefined stands for our strict Ajv.
+ *
+ * Fastify's default validator coerces types, fills in defaults and removes unknown properties,
+ * which suits query strings but not messages. An instance's validator that does any of this is
+ * replaced. A route's own `validatorCompiler` is always used as it is.
+ */
+function chooseJsonValidator (
+  given: ValidatorCompiler,
+  isCustom: boolean,
+  instance: FastifyInstance,
+  route: RouteOptions,
+  options: CompilerOptions
+): Compile<ValidateFunction> | undefined {
+  const withGiven: Compile<ValidateFunction> = (schema) => compile(given, schema, route.url)
+  if (route.validatorCompiler !== undefined) return withGiven
+  // Fastify's default compiler lets ajv-formats replace the app's formats of the same name.
+  if (!isCustom && options.ajv?.customOptions?.formats !== undefined) return undefined
+  if (!modifiesData(given)) return withGiven
+  if (!isCustom) return undefined
+  return (schema) => compile(getDelegatingCompiler(instance, withGiven), schema, route.url)
+}
+
+function buildSerializerCompiler (
+  instance: FastifyInstance,
+  route: RouteOptions,
+  options: CompilerOptions,
+  isJsonSchema: MessageCompilers['isJsonSchema']
+): MessageCompilers['serializer'] {
+  const given =
+    (route.serializerCompiler ?? instance.serializerCompiler) as SerializerCompiler | undefined
+  const using = (compiler: SerializerCompiler): Compile<Serialize> => (schema) =>
+    compiler({ schema, method: 'GET', url: route.url, httpStatus: 'websocket' })
+  const withDefault: Compile<Serialize> = (schema) =>
+    using(createDefaultSerializer()(instance.getSchemas(), options.serializer ?? {}))(schema)
+  return (part, whole) => {
+    const withGiven = given && using(given)
+    if (isJsonSchema(whole)) return compileOrFallBack(part, whole, withGiven, withDefault)
+    const isCustom = given !== undefined && given.name !== DEFAULT_SERIALIZER_NAME
+    if (isCustom || !isLibrarySchema(whole)) return (withGiven ?? withDefault)(part)
+    // It would take a valibot object for a JSON Schema without properties, and write `{}`.
+    throw new TypeError("Fastify's default serializer only supports JSON Schema")
+  }
+}
+
+/**
+ * Uses the default compiler when the preferred one rejects the user's schema. A context inherits
+ * its parent's compiler, which does not know the schemas that were added in that context.
+ */
+function compileOrFallBack<T> (
+  part: object, whole: object, withPreferred: Compile<T> | undefined, withDefault: Compile<T>
+): T {
+  if (withPreferred === undefined) return withDefault(part)
+  try {
+    return withPreferred(part)
+  } catch (error) {
+    // Taking a schema apart must not change its compiler, which might drop a constraint.
+    if (part !== whole && succeeds(() => withPreferred(whole))) throw error
+    try {
+      return withDefault(part)
+    } catch {
+      throw error
+    }
+  }
+}
+
+function succeeds (action: () => unknown): boolean {
+  try {
+    action()
+    return true
+  } catch {
+    return false
+  }
+}
+
+function compile (compiler: ValidatorCompiler, schema: object, url: string): ValidateFunction {
+  const errors = compileErrors.get(compiler) ?? new WeakMap<object, unknown>()
+  compileErrors.set(compiler, errors)
+  if (errors.has(schema)) throw errors.get(schema)
+  try {
+    return compiler({ schema, method: 'GET', url, httpPart: HTTP_PART }) as ValidateFunction
+  } catch (error) {
+    errors.set(schema, error)
+    throw error
+  }
+}
+
+/** For each way in which a validator may modify data: a schema, and data that it would modify. */
+const MODIFICATIONS: ReadonlyArray<[schema: object, data: object]> = [
+  [{ properties: { coerced: { type: 'integer' } } }, { coerced: '1' }],
+  [{ properties: { filled: { type: 'integer', default: 1 } } }, {}],
+  [{ properties: {}, additionalProperties: false }, { removed: 1 }]
+]
+
+function modifiesData (compiler: ValidatorCompiler): boolean {
+  return MODIFICATIONS.some(([schema, data]) => {
+    const before = JSON.stringify(data)
+    const copy = { ...data }
+    const result = probe(compiler, { type: 'object', ...schema }, copy)
+    const returned = (result as { value?: unknown } | null)?.value ?? copy
+    return JSON.stringify(copy) !== before || JSON.stringify(returned) !== before
+  })
+}
+
+/** A compiler for another schema language, such as zod, throws or gives the wrong verdict. */
+function supportsJsonSchema (compiler: ValidatorCompiler): boolean {
+  const accepts = (data: unknown): boolean => {
+    const result = probe(compiler, { type: 'integer' }, data)
+    return result !== false && (result as { error?: unknown } | undefined)?.error === undefined
+  }
+  try {
+    return accepts(1) && !accepts('a')
+  } catch {
+    return false
+  }
+}
+
+function probe (compiler: ValidatorCompiler, schema: object, data: unknown): unknown {
+  const result = compile(compiler, schema, '')(data)
+  // schemas/check.ts reports async validators. Here their rejection must not crash the process.
+  if (isThenable(result)) ignoreRejection(result)
+  return result
+}

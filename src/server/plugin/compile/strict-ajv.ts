@@ -1,0 +1,72 @@
+import AjvCompiler from '@fastify/ajv-compiler'
+import type { FastifyInstance, FastifySchemaCompiler } from 'fastify'
+import type { ValidateFunction } from '../../schemas/compilers.ts'
+import type { SchemaObject } from '../../schemas/json-schema/subschemas.ts'
+import { AppKeywords, type Ajv } from './app-keywords.ts'
+import type { AjvOptions, CompilerOptions } from './compiler-options.ts'
+
+export type ValidatorCompiler = FastifySchemaCompiler<object>
+type AjvPool = ReturnType<typeof AjvCompiler>
+
+/** One pool per app. It returns the same Ajv for contexts that have the same shared schemas. */
+const pools = new WeakMap<CompilerOptions, AjvPool>()
+const strictCompilers = new WeakMap<FastifyInstance, ValidatorCompiler>()
+const delegatingCompilers = new WeakMap<FastifyInstance, ValidatorCompiler>()
+
+/** Fastify's default validator compiler, but without coercion, defaults and property removal. */
+export function getStrictCompiler (
+  instance: FastifyInstance, options: CompilerOptions
+): ValidatorCompiler {
+  const pool = pools.get(options) ?? AjvCompiler()
+  pools.set(options, pool)
+  const compiler = strictCompilers.get(instance) ?? createCompiler(pool, instance, options.ajv)
+  strictCompilers.set(instance, compiler)
+  return compiler
+}
+
+/** A strict compiler that uses the formats and custom keywords of the app's own compiler. */
+export function getDelegatingCompiler (
+  instance: FastifyInstance, compileWithApp: (schema: object) => ValidateFunction
+): ValidatorCompiler {
+  const known = delegatingCompilers.get(instance)
+  if (known !== undefined) return known
+  let keywords: AppKeywords | undefined
+  const compile = createCompiler(AjvCompiler(), instance, {
+    onCreate (ajv) { keywords = new AppKeywords(ajv, compileWithApp) }
+  })
+  for (const shared of Object.values(instance.getSchemas())) {
+    keywords?.addKeywordsOf(shared as SchemaObject)
+  }
+  const compiler: ValidatorCompiler = (route) => {
+    keywords?.addKeywordsOf(route.schema as SchemaObject)
+    return compile(route)
+  }
+  delegatingCompilers.set(instance, compiler)
+  return compiler
+}
+
+function createCompiler (
+  pool: AjvPool, instance: FastifyInstance, options: AjvOptions = {}
+): ValidatorCompiler {
+  const { customOptions, onCreate, ...others } = options
+  const { log } = instance
+  // Without a logger, Ajv writes to the console.
+  const logger = { log: log.info.bind(log), warn: log.warn.bind(log), error: log.error.bind(log) }
+  return pool(instance.getSchemas() as never, {
+    ...others,
+    onCreate: (ajv: Ajv) => {
+      // By now ajv-formats has replaced the app's formats of the same name.
+      for (const [name, format] of Object.entries(customOptions?.formats ?? {})) {
+        ajv.addFormat(name, format)
+      }
+      onCreate?.(ajv)
+    },
+    customOptions: {
+      logger,
+      ...customOptions,
+      coerceTypes: false,
+      useDefaults: false,
+      removeAdditional: false
+    }
+  } as never) as unknown as ValidatorCompiler
+}

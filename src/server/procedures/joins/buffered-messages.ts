@@ -1,0 +1,114 @@
+import type { ConnectionCore } from '../../connection/core.ts'
+import type { Scope } from '../../connection/requests/scope.ts'
+import type { Subscriptions } from '../../connection/requests/subscriptions.ts'
+import { FST_WEBSOCK_MESSAGES_MISSED } from '../../errors.ts'
+import type { PreparedMessage } from '../../transport/prepared-message.ts'
+import type { CallScope } from '../call-scope.ts'
+
+/** Each buffered message needs a few objects, so the limit must bound tiny messages too. */
+const MIN_BYTES_PER_MESSAGE = 64
+
+const SENDS_TOO_MUCH = 'a join has sent more than `maxBufferedBytes` before its result, and may ' +
+  'rejoin without end: return earlier data in the result, or raise the option'
+const TOO_MANY_BROADCASTS = 'more than `maxBufferedBytes` of broadcasts have waited for the ' +
+  'result of a join, which may rejoin without end: load the result faster, or raise the option'
+
+/** The topic of a broadcast, or the join of `call.send`. */
+export type Recipient = string | CallScope
+
+/** The one count for `maxBufferedBytes`, which all `BufferedMessages` of a connection share. */
+export interface BufferedBytes {
+  bufferedBytes: number
+}
+
+interface Buffered {
+  readonly message: PreparedMessage
+  readonly to: Recipient
+  readonly bytes: number
+}
+
+/**
+ * Buffers the messages of one procedure that must follow the reply of a join. Two joins of one
+ * topic share each frame, so it is buffered while either has no reply.
+ */
+export class BufferedMessages {
+  readonly #connection: ConnectionCore
+  readonly #subscriptions: Subscriptions
+  readonly #total: BufferedBytes
+  /** The joins whose handler has started, and that have no reply yet. */
+  readonly #joining = new Set<CallScope>()
+  /** The joins whose clean end waits for their reply, or for buffered messages. */
+  readonly #finishing = new Set<Scope>()
+  #buffered: Buffered[] = []
+  #isOverflowPending = false
+
+  constructor (connection: ConnectionCore, subscriptions: Subscriptions, total: BufferedBytes) {
+    this.#connection = connection
+    this.#subscriptions = subscriptions
+    this.#total = total
+  }
+
+  /** True if no join is waiting for its reply. Nothing is buffered then. */
+  get isIdle (): boolean { return this.#joining.size === 0 }
+
+  awaitReply (join: CallScope): void { this.#joining.add(join) }
+
+  /** Buffers a message. Returns false if the caller must send it now. */
+  buffer (message: PreparedMessage, to: Recipient): boolean {
+    if (this.#blockersOf(to).length === 0) return false
+    const bytes = Math.max(message.frame(undefined).length, MIN_BYTES_PER_MESSAGE)
+    this.#buffered.push({ message, to, bytes })
+    this.#total.bufferedBytes += bytes
+    if (this.#total.bufferedBytes > this.#connection.limits.maxBufferedBytes) this.#overflow(to)
+    return true
+  }
+
+  /** Returns true if the clean end of a join must wait. Its `finish` is then called again. */
+  delaysEnd (join: CallScope): boolean {
+    const mustWait =
+      this.#joining.has(join) || this.#buffered.some(({ to }) => this.#isFor(join, to))
+    if (mustWait) this.#finishing.add(join)
+    return mustWait
+  }
+
+  /** Sends or discards what waited for a join, because that has got its reply or has ended. */
+  release (join: CallScope): void {
+    this.#joining.delete(join)
+    const all = this.#buffered
+    this.#buffered = []
+    for (const buffered of all) {
+      const { to } = buffered
+      const isWanted = typeof to === 'string' ? this.#subscriptions.has(to) : !to.hasEnded
+      if (isWanted && this.#blockersOf(to).length > 0) this.#buffered.push(buffered)
+      else {
+        this.#total.bufferedBytes -= buffered.bytes
+        if (isWanted) this.#connection.transport.queue.broadcast(buffered.message)
+      }
+    }
+    for (const each of [...this.#finishing]) if (this.#finishing.delete(each)) each.finish()
+  }
+
+  /**
+   * A join that is ending has lost its topics, and runs application code before `release`. It
+   * blocks everything meanwhile, so that what this code sends cannot overtake the buffer.
+   */
+  #blockersOf (to: Recipient): CallScope[] {
+    return [...this.#joining].filter((join) => join.hasEnded || this.#isFor(join, to))
+  }
+
+  #isFor (join: Scope, to: Recipient): boolean {
+    return typeof to === 'string' ? this.#subscriptions.find(join, to) !== undefined : to === join
+  }
+
+  /** Deferred, because ending a call runs abort listeners, which pub/sub must not call. */
+  #overflow (to: Recipient): void {
+    if (typeof to !== 'string') to.logThrottled('warn', {}, SENDS_TOO_MUCH)
+    else this.#blockersOf(to)[0]?.logThrottled('warn', { topic: to }, TOO_MANY_BROADCASTS)
+    if (this.#isOverflowPending) return
+    this.#isOverflowPending = true
+    queueMicrotask(() => {
+      this.#isOverflowPending = false
+      for (const join of this.#blockersOf(to)) join.revoke(new FST_WEBSOCK_MESSAGES_MISSED())
+    })
+  }
+}

@@ -1,0 +1,180 @@
+import type { OutgoingFrame } from '../../../wire/frame.ts'
+import type { JoinFields } from '../../../wire/join.ts'
+import type { RequestRef } from '../../../wire/reply.ts'
+import type { Cursor } from '../../connection/ports.ts'
+import { sendOrClose } from '../../connection/requests/exchange.ts'
+import { FST_WEBSOCK_HISTORY_UNAVAILABLE, FST_WEBSOCK_INVALID_CALL } from '../../errors.ts'
+import type { FollowOptions } from '../../handler/topic-context.ts'
+import {
+  isKeptTopic, nameOfTopic, type Followed, type KeptTopic, type Topic
+} from '../../handler/topic.ts'
+import { resolveOptions } from '../../options/check.ts'
+import { FOLLOW_OPTIONS } from '../../options/options.ts'
+import type { TopicListener } from '../../pubsub/listener.ts'
+import { PreparedMessage } from '../../transport/prepared-message.ts'
+import { broadcastTagOf } from '../values/broadcast-tag.ts'
+import { makeRoomForBurst } from './bursts.ts'
+import type { CallScope } from '../call-scope.ts'
+import type { JoinMethods } from '../context.ts'
+import { JoinCallbacks, type JoinCallbackRunner } from './join-callbacks.ts'
+import type { CallResources } from '../resources.ts'
+import { FOLLOWERS, RESOLVED, type ProcedureSubscriber } from './subscriber.ts'
+import type { UpdatedJoin } from './topic-updates.ts'
+
+export interface JoiningCall extends CallScope {
+  readonly ref: RequestRef
+  readonly isAnswered: boolean
+  /** Implements `call.end` with an error. */
+  endWithError (error: unknown): void
+}
+
+const NOT_FOLLOWED: Followed = { recovered: false, position: '' }
+/** After this many `{ $to, topics }` frames, those of a join are coalesced. */
+const MAX_IMMEDIATE_UPDATES = 16
+
+/** Implements what `call` has in addition in a join's handler. Created when that handler starts. */
+export class JoinHandle implements JoinMethods, JoinCallbackRunner, UpdatedJoin {
+  readonly #call: JoiningCall
+  readonly #resources: CallResources
+  readonly #subscriber: ProcedureSubscriber
+  /** The client's position, until `follow` has used it. */
+  #since: string
+  #cursor: Cursor | undefined
+  #followed = NOT_FOLLOWED
+  #updateCount = 0
+  readonly #startedAt = performance.now()
+  /** Exists only while that code runs, because a join can last for hours. */
+  #callbacks: JoinCallbacks | undefined
+
+  constructor (call: JoiningCall, resources: CallResources, since: string) {
+    this.#call = call
+    this.#resources = resources
+    this.#subscriber = resources.subscriberOf(call.procedure.group)
+    this.#since = since
+    this.#subscriber.awaitReply(call)
+  }
+
+  // ── for the call
+
+  get replyFields (): JoinFields {
+    const { recovered, position } = this.#followed
+    return { topics: this.#tags, recovered, position }
+  }
+
+  /** Sends what has waited for the reply. */
+  onJoined (): void {
+    this.#followed = NOT_FOLLOWED
+    this.#cursor?.start()
+    this.#subscriber.release(this.#call)
+  }
+
+  onEnded (): void { this.#subscriber.release(this.#call) }
+
+  /** Returns true if a clean end must wait for the reply or for buffered messages. */
+  delaysEnd (): boolean { return this.#subscriber.delaysEnd(this.#call) }
+
+  /** Resolves when the stored messages of its kept topic are sent. Undefined without one. */
+  flushHistory (): Promise<void> | undefined { return this.#cursor?.flush() }
+
+  runCallback (code: () => unknown): unknown {
+    this.#callbacks ??= new JoinCallbacks(() => { this.#callbacks = undefined })
+    return this.#callbacks.run(code)
+  }
+
+  encodeTopics (): OutgoingFrame | undefined {
+    const { hasEnded, procedure, ref } = this.#call
+    return hasEnded ? undefined : procedure.encoder.control({ $to: ref, topics: this.#tags })
+  }
+
+  get #tags (): string[] {
+    const call = this.#call
+    const topics = this.#subscriber.subscriptions.topicsOf(call)
+    const tags = topics.map((topic) => broadcastTagOf(call.procedure.path, topic))
+    const cursorTag = this.#resources.connection.scopes.cursorTagOf(call)
+    return cursorTag === undefined ? tags : [...tags, cursorTag]
+  }
+
+  // ── for the handler
+
+  subscribe (topic: string | Topic, listener?: TopicListener<never>): Promise<void> {
+    const call = this.#call
+    const name = nameOfTopic(topic)
+    if (listener === undefined && call.procedure.group.prepare === undefined) {
+      throw new FST_WEBSOCK_INVALID_CALL('subscribe', 'with a `message` schema or a listener')
+    }
+    if (call.hasEnded) return RESOLVED
+    if (listener !== undefined) this.#resources.listeners.listen(call, name, listener, this)
+    const isNew = this.#subscriber.subscriptions.find(call, name) === undefined
+    const confirmed = this.#subscriber.subscribe(call, name)
+    if (isNew && call.isAnswered) this.#updateTopics(name)
+    return confirmed
+  }
+
+  /** Tells the client of a topic that the reply has not listed. */
+  #updateTopics (added: string): void {
+    if (++this.#updateCount > MAX_IMMEDIATE_UPDATES) {
+      return this.#subscriber.topicUpdates.add(this, added)
+    }
+    const frame = this.encodeTopics()
+    if (frame !== undefined) sendOrClose(this.#resources.connection, frame)
+  }
+
+  send (message: unknown): void {
+    const call = this.#call
+    if (call.hasEnded) return
+    const frame = this.#encode(message)
+    if (frame === undefined) return
+    this.#subscriber.broadcast(new PreparedMessage(frame), call)
+    const { connection, isUnpaced } = this.#resources
+    if (isUnpaced) makeRoomForBurst(connection, this.#startedAt)
+  }
+
+  /** For a message that cannot be sent, it throws only into the join's handler or listeners. */
+  #encode (message: unknown): OutgoingFrame | undefined {
+    const call = this.#call
+    try {
+      return call.procedure.encoder.message(call.ref, message)
+    } catch (err) {
+      if (this.#callbacks?.isRunning === true) throw err
+      const { connection } = this.#resources
+      connection.telemetry.callbackFailed('call.send', err, connection, call.procedure.path)
+      call.logThrottled('error', { err }, 'a message of `call.send` cannot be sent, and is skipped')
+      return undefined
+    }
+  }
+
+  track (topic: string | Topic, key: string, meta?: unknown): void {
+    this.#resources.connection.scopes.entries.track(this.#call, nameOfTopic(topic), key, meta)
+  }
+
+  follow (topic: KeptTopic, options: FollowOptions = {}): Promise<Followed> {
+    const call = this.#call
+    if (call.hasEnded) return Promise.resolve({ ...NOT_FOLLOWED })
+    if (!isKeptTopic(topic) || call.isAnswered || call.procedure.group.prepareWith === undefined) {
+      throw new FST_WEBSOCK_INVALID_CALL('follow', 'with a kept topic, in a join that has a ' +
+        '`message` schema, before its handler returns')
+    }
+    const { last } = resolveOptions(options, FOLLOW_OPTIONS, 'of call.follow')
+    const { route: { topics }, scopes } = this.#resources.connection
+    const cursor = this.#cursor = scopes.cursors.open(call, topic, this.#subscriber)
+    // A handler that then finds the job running must be sure to learn of its `endJoins`.
+    const followers = this.#resources.subscriberOf(FOLLOWERS)
+    const confirmed = followers.subscribe(call, topics.endTopicOf(topic))
+    const position = cursor.find(this.#since, last, topics)
+    this.#since = ''
+    const followed = Promise.all([position, confirmed]).then(
+      ([result]) => (this.#followed = result),
+      (cause: unknown) => {
+        call.revoke(Object.assign(new FST_WEBSOCK_HISTORY_UNAVAILABLE(topic.name), { cause }))
+        throw call.reason
+      }
+    )
+    call.delayReply(followed)
+    return followed
+  }
+
+  end (error?: Error): void {
+    if (error === undefined) this.#call.finish()
+    else this.#call.endWithError(error)
+  }
+}

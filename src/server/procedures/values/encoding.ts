@@ -1,0 +1,226 @@
+import { markDates } from '../../../wire/dates.ts'
+import type { OutgoingFrame } from '../../../wire/frame.ts'
+import type { ReplyProblem } from '../../../wire/reply.ts'
+import type { MessageGroup } from '../../connection/requests/protocol.ts'
+import { FST_WEBSOCK_UNSENDABLE } from '../../errors.ts'
+import { messageOf } from '../../foreign-value.ts'
+import { exposeFlags } from '../../handler/events.ts'
+import { isError } from '../../handler/result.ts'
+import type { OnOverwrite } from '../../schemas/json-schema/constants.ts'
+import { buildEncode, type EncodeOptions } from '../../messages/encode.ts'
+import { buildEncodeResult, refToJson } from '../../messages/requests/reply-encoder.ts'
+import { isTypeToken, TypeToken } from '../../schemas/typed.ts'
+import type { ThrottledLogger } from '../../throttled-logger.ts'
+import { PreparedMessage } from '../../transport/prepared-message.ts'
+import { broadcastTagOf } from './broadcast-tag.ts'
+import type { CallEncoder, CompiledProcedure } from '../compiled.ts'
+import type { Declared } from '../define.ts'
+import { toJsonFrame } from './json-frame.ts'
+import { explainUnsendable, UnsendableValues, omitFunctions } from './unsendable-values.ts'
+import { buildOutputStrip, type Strip } from './output.ts'
+import { checkSerializer, isJsonSchema } from '../../schemas/schema-library.ts'
+import type { Warnings } from '../warnings.ts'
+
+export interface EncodingOptions extends Omit<EncodeOptions, 'schema'> {
+  /** Runs `build`, and names the schema if it throws. */
+  readonly compile: <T>(part: string, schema: object, build: () => T) => T
+  /** Builds `MessageGroup.schemaHash`. */
+  readonly hashOf: (schema: object | undefined) => () => string
+}
+
+/** Builds the encoders for everything that a procedure sends. */
+export function buildEncoding (
+  path: string, declared: Declared, warnings: Warnings, options: EncodingOptions
+): Pick<CompiledProcedure, 'encoder' | 'group'> {
+  const frames = new Frames(path, warnings, options)
+  const stripMessage = frames.buildStrip('message', declared.message)
+  const encodeError = buildEncodeError(declared.errors, frames)
+  const encoder: CallEncoder = {
+    result: buildResult(declared.output, frames),
+    message: buildMessage(declared.message, stripMessage, frames),
+    error: (ref, problem, error) => encodeError({ $reply: ref }, problem, error),
+    ended: (ref, problem, error) => encodeError({ $ended: ref }, problem, error),
+    control: frames.encodeAsIs
+  }
+  const schemaHash = options.hashOf(declared.message)
+  const group = declared.kind === 'join' && declared.message !== undefined
+    ? { schemaHash, ...buildBroadcasts(stripMessage, frames, warnings.logger) }
+    : { schemaHash, prepareWith: undefined }
+  return { encoder, group }
+}
+
+/** What the encoders of one procedure share. */
+class Frames {
+  readonly path: string
+  readonly warnings: Warnings
+  readonly options: EncodingOptions
+  readonly encodeAsIs: (frame: object) => OutgoingFrame
+  readonly #unsendable: UnsendableValues
+
+  constructor (path: string, warnings: Warnings, options: EncodingOptions) {
+    this.path = path
+    this.warnings = warnings
+    this.#unsendable = new UnsendableValues(warnings, options.json)
+    const { observe } = this.#unsendable
+    // A validator that knows only TypeBox's own schemas strips nothing, so serialize those too.
+    this.options = { ...options, compilers: { ...options.compilers, isJsonSchema, observe } }
+    this.encodeAsIs = buildEncode({ ...options, schema: new TypeToken() })
+  }
+
+  /** Call it after stripping, so that `$dates` names no field that a schema hides. */
+  markDates (frame: object): object {
+    const { json } = this.options
+    const plain = json ? toJsonFrame(frame) : undefined
+    return plain ?? markDates(frame, json, this.#unsendable.observe)
+  }
+
+  /** Like `markDates` and then `encodeAsIs`, whose check of plain data would be a second walk. */
+  encode (frame: object): OutgoingFrame {
+    const { json } = this.options
+    const plain = json ? toJsonFrame(frame) : undefined
+    if (plain === undefined) {
+      return this.encodeMarked(markDates(frame, json, this.#unsendable.observe))
+    }
+    return { opcode: 'text', data: JSON.stringify(plain) }
+  }
+
+  /** Like `encodeAsIs`, with an error that names the field. */
+  encodeMarked (frame: object): OutgoingFrame {
+    try {
+      return this.encodeAsIs(frame)
+    } catch (error) {
+      throw explainUnsendable(error, frame, this.options.json)
+    }
+  }
+
+  /** Calls `build` with the options for one schema of the procedure. */
+  compile<T> (part: string, schema: object, build: (options: EncodingOptions) => T): T {
+    const { options, warnings } = this
+    const onOverwrite: OnOverwrite = (path, constant) => {
+      warnings.warn('constant', part + path, `is sent as ${JSON.stringify(constant)}, the ` +
+        'constant of its schema, in place of its own value: for several kinds, use a union')
+    }
+    return options.compile(`${this.path}.${part}`, schema, () => {
+      if (isJsonSchema(schema)) checkSerializer(schema, options.compilers)
+      return build({ ...options, compilers: { ...options.compilers, onOverwrite } })
+    })
+  }
+
+  buildStrip (part: string, schema: object | undefined): Strip {
+    if (schema === undefined || isTypeToken(schema)) return (value) => value
+    const strip = this.compile(part, schema, ({ compilers, json }) =>
+      buildOutputStrip(part, schema, compilers, this.warnings, json))
+    if (isJsonSchema(schema)) return (value) => strip(exposeFlags(value))
+    return (value) => {
+      const stripped = strip(exposeFlags(value))
+      this.#unsendable.observeEmptied(value, stripped)
+      return stripped
+    }
+  }
+
+  /**
+   * Runs `encode`, which sends `value`, and warns of what that loses. Throws FST_WEBSOCK_UNSENDABLE
+   * with the name of the part if it fails.
+   */
+  attempt<T> (part: string, value: unknown, encode: () => T): T {
+    try {
+      return encode()
+    } catch (error) {
+      this.#unsendable.observePromises(value)
+      const cause = error instanceof FST_WEBSOCK_UNSENDABLE ? error.cause ?? error : error
+      const name = `the ${part} of \`${this.path}\``
+      // The logger appends the message of a cause that is an error.
+      const text = isError(cause) ? name : `${name}: ${messageOf(cause)}`
+      throw Object.assign(new FST_WEBSOCK_UNSENDABLE(text), { cause })
+    } finally {
+      this.#unsendable.report(part, value)
+    }
+  }
+}
+
+function buildResult (schema: object | undefined, frames: Frames): CallEncoder['result'] {
+  if (schema !== undefined && isJsonSchema(schema)) {
+    const name = `the output of \`${frames.path}\``
+    const encode =
+      frames.compile('output', schema, (options) => buildEncodeResult(schema, name, options))
+    return (ref, value, joined) => frames.attempt('output', value, () => encode(ref, value, joined))
+  }
+  const strip = frames.buildStrip('output', schema)
+  const encode: CallEncoder['result'] = (ref, result, joined) => {
+    if (result === undefined) return frames.encodeAsIs({ $reply: ref, ...joined })
+    return frames.encode(joined ? { $reply: ref, ...joined, result } : { $reply: ref, result })
+  }
+  return (ref, value, joined) => frames.attempt('output', value, () => {
+    if (schema !== undefined) return encode(ref, strip(value), joined)
+    try {
+      return encode(ref, value, joined)
+    } catch (error) {
+      // The write has committed by now, and the type that the client infers has no functions.
+      const omitted = omitFunctions(value, frames.options.json)
+      if (omitted === undefined) throw error
+      const frame = encode(ref, omitted.value, joined)
+      frames.warnings.warn('function', omitted.field, 'is a function, and is left out. All other ' +
+        'fields are sent: declare an `output` with those that the client needs')
+      return frame
+    }
+  })
+}
+
+function buildMessage (
+  schema: object | undefined, strip: Strip, frames: Frames
+): CallEncoder['message'] {
+  if (schema === undefined || !isJsonSchema(schema) || !frames.options.json) {
+    return (ref, value) => frames.attempt('message', value, () =>
+      frames.encode({ $to: ref, $message: strip(value) ?? null }))
+  }
+  // The schema's serializer writes the message, and the frame is written around that string.
+  const encode = frames.compile('message', schema, (options) => buildEncode({ ...options, schema }))
+  return (ref, value) => frames.attempt('message', value, () => {
+    const message = String(encode(value).data)
+    return { opcode: 'text', data: `{"$to":${refToJson(ref)},"$message":${message}}` }
+  })
+}
+
+/** The frame has the error's `data` only if the procedure declares its code. */
+function buildEncodeError (
+  schemas: Declared['errors'], frames: Frames
+): (head: object, problem: ReplyProblem, error: unknown) => OutgoingFrame {
+  const strips = new Map(Object.entries(schemas)
+    .map(([code, schema]) => [code, frames.buildStrip(`errors.${code}`, schema)]))
+  return (head, problem, error) => {
+    const strip = problem.statusCode < 500 ? strips.get(problem.code) : undefined
+    if (strip === undefined) return frames.encodeAsIs({ ...head, error: problem })
+    const { data } = Object(error) as Partial<ReplyProblem>
+    return frames.attempt(`error ${problem.code}`, data, () =>
+      frames.encode({ ...head, error: { ...problem, data: strip(data) ?? null } }))
+  }
+}
+
+/** A broadcast that one procedure cannot send is logged, and still reaches everybody else. */
+function buildBroadcasts (
+  strip: Strip, frames: Frames, logger: ThrottledLogger
+): Omit<MessageGroup, 'schemaHash'> {
+  const onUnsendable = (err: unknown): void =>
+    logger.logThrottled('error', { err }, 'a broadcast does not match the `message` of a join')
+  const toPayload = (value: unknown): object =>
+    frames.attempt('message', value, () => frames.markDates({ $message: strip(value) ?? null }))
+  const prepare = (head: object, payload: object): PreparedMessage => new PreparedMessage(
+    frames.attempt('message', payload, () => frames.encodeMarked({ ...head, ...payload }))
+  )
+  return {
+    onUnsendable,
+    prepare: (value, topic) =>
+      prepare({ $topic: broadcastTagOf(frames.path, topic) }, toPayload(value)),
+    prepareWith (value) {
+      try {
+        const payload = toPayload(value)
+        return (position, $topic) =>
+          prepare(position === undefined ? { $topic } : { $topic, position }, payload)
+      } catch (error) {
+        // Throwing here would fail the broadcast. Throwing later makes the cursors skip the entry.
+        onUnsendable(error)
+        return () => { throw error }
+      }
+    }
+  }
+}

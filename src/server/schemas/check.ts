@@ -1,0 +1,166 @@
+import { isObject } from '../../wire/objects.ts'
+import { FST_WEBSOCK_ASYNC } from '../errors.ts'
+import { ignoreRejection, isThenable, messageOf } from '../foreign-value.ts'
+import { compileDispatching } from './json-schema/compile-union.ts'
+import type { MessageCompilers, ValidateFunction } from './compilers.ts'
+import type { Literal } from './json-schema/discriminator.ts'
+import { guardSecondParse } from './zod/second-parse.ts'
+import { selectError } from './select-error.ts'
+import { isTypeToken } from './typed.ts'
+import type { DiscriminatedUnion } from './json-schema/union.ts'
+
+// Error texts can quote a key of the message, which may be as long as the message itself.
+const MAX_QUOTED_LENGTH = 200
+
+/** Why a message failed validation. Returned instead of thrown, because clients can cause many. */
+export class Mismatch {
+  constructor (
+    readonly message: string,
+    readonly cause?: unknown,
+    /** All errors that the validator has reported. */
+    readonly errors?: unknown,
+    /** True if `cause` is an exception inside the validator. */
+    readonly hasThrown = false
+  ) {}
+
+  /** Creates an exception for a value from the application. It keeps a validator's exception. */
+  toError (prefix = ''): TypeError {
+    return new TypeError(prefix + this.message, this.hasThrown ? { cause: this.cause } : {})
+  }
+}
+
+/** Validates a message. Returns the value for the handler, or a {@link Mismatch}. */
+export type Check = (message: unknown) => unknown
+
+/**
+ * Builds the validation function for a schema. `typed<T>()` accepts everything.
+ *
+ * For a discriminated union, only the member that the discriminator selects is validated. That is
+ * faster, and the error describes the member that the client meant.
+ */
+export function buildCheck (schema: object, compilers: MessageCompilers): Check {
+  return buildCheckWith(toCheck, schema, compilers, false)
+}
+
+/**
+ * Like `buildCheck`, for a schema of a procedure. Its function returns a promise if the validator
+ * does, which never rejects. A validator's `{ value: undefined }` yields undefined.
+ *
+ * @param withoutValue Supplies the result if the validator accepts a value, but returns none.
+ */
+export function buildCallCheck (
+  schema: object, compilers: MessageCompilers, withoutValue: Check = (same) => same
+): Check {
+  return buildCheckWith((validate) => toCallCheck(validate, withoutValue), schema, compilers, true)
+}
+
+function buildCheckWith (
+  adapt: (validate: ValidateFunction) => Check, schema: object, compilers: MessageCompilers,
+  mayAwait: boolean
+): Check {
+  if (isTypeToken(schema)) return (message) => message
+  return compileDispatching<Check>(schema, compilers, {
+    purpose: 'validate',
+    compile: (part) =>
+      adapt(guardSecondParse(() => compilers.validator(part, schema), schema, mayAwait)),
+    combine: checkSelectedMember
+  })
+}
+
+function checkSelectedMember (
+  { field, read }: DiscriminatedUnion, checks: ReadonlyMap<Literal, Check>, fallback?: Check
+): Check {
+  const allowed = [...checks.keys()].join(', ')
+  // "6" selects the member for 6, which then reports the wrong type or coerces it.
+  const checksByString = new Map([...checks].map(([value, check]) => [String(value), check]))
+  return (message) => {
+    const value = read(message)
+    const check = checks.get(value as Literal) ?? checksByString.get(String(value))
+    if (check !== undefined) return check(message)
+    if (fallback !== undefined) {
+      const result = fallback(message)
+      if (!(result instanceof Mismatch) || result.hasThrown) return result
+    }
+    return new Mismatch(`message/${field} must be one of ${allowed}`)
+  }
+}
+
+/** Adapts the result conventions of Fastify's validators to `Check`. */
+function toCheck (validate: ValidateFunction): Check {
+  if (validate.$async === true) {
+    throw new TypeError('schemas of messages must be synchronous, but this one has `$async`')
+  }
+  return (message) => {
+    let result: unknown
+    try {
+      result = validate(message)
+    } catch (error) {
+      return toThrownMismatch(error)
+    }
+    // Async validators of other libraries have no `$async` that would reveal them at startup.
+    rejectPromise(result, 'the validator of the schema')
+    const mismatch = findMismatch(result, validate)
+    if (mismatch !== undefined) return mismatch
+    // As in Fastify, a result without a value means that the message is unchanged.
+    const value = isObject(result) ? result.value : undefined
+    return value === undefined ? message : value
+  }
+}
+
+function toCallCheck (validate: ValidateFunction, withoutValue: Check): Check {
+  const read = (result: unknown, given: unknown): unknown => findMismatch(result, validate) ??
+    (isObject(result) && 'value' in result ? result.value : withoutValue(given))
+  const awaitResult = async (running: PromiseLike<unknown>, given: unknown): Promise<unknown> => {
+    try {
+      const result = await running
+      // Ajv resolves with the data itself, which may have a field `error` or `value`.
+      const isData = validate.$async === true || (isObject(result) && result === given)
+      return isData ? withoutValue(given) : read(result, given)
+    } catch (error) {
+      const { ajv, errors } = Object(error) as { ajv?: unknown, errors?: unknown }
+      if (validate.$async !== true || ajv !== true) return toThrownMismatch(error)
+      return new Mismatch(describeErrors(errors), undefined, errors)
+    }
+  }
+  return (given) => {
+    let result: unknown
+    try {
+      result = validate(given)
+    } catch (error) {
+      return toThrownMismatch(error)
+    }
+    return isThenable(result) ? awaitResult(result, given) : read(result, given)
+  }
+}
+
+/** For an exception inside a validator, such as a stack overflow in a recursive schema. */
+export function toThrownMismatch (error: unknown): Mismatch {
+  return new Mismatch('message cannot be validated', error, undefined, true)
+}
+
+/** Returns undefined if the result of a validator says that the value is valid. */
+function findMismatch (result: unknown, validate: ValidateFunction): Mismatch | undefined {
+  if (result === false) {
+    return new Mismatch(describeErrors(validate.errors), undefined, validate.errors)
+  }
+  const error = isObject(result) ? result.error : undefined
+  if (error === undefined || error === null) return undefined
+  return error instanceof Error
+    ? new Mismatch(messageOf(error).slice(0, 2 * MAX_QUOTED_LENGTH), error)
+    : new Mismatch(describeErrors(error), error, error)
+}
+
+/** Throws FST_WEBSOCK_ASYNC for a promise, whose rejection must not crash the process. */
+export function rejectPromise (value: unknown, source: string): void {
+  if (!isThenable(value)) return
+  ignoreRejection(value)
+  throw new FST_WEBSOCK_ASYNC(source)
+}
+
+/** Formats one error in Ajv's format, for example `message/text must be string`. */
+function describeErrors (errors: unknown): string {
+  const error = selectError(Array.isArray(errors) ? errors : [], MAX_QUOTED_LENGTH)
+  const path = error?.instancePath?.slice(0, MAX_QUOTED_LENGTH) ?? ''
+  const problem = error?.message?.slice(0, MAX_QUOTED_LENGTH) ?? 'does not match its schema'
+  return `message${path} ${problem}`
+}

@@ -1,0 +1,41 @@
+import type { OnOverwrite } from './json-schema/constants.ts'
+import type { Located } from './json-schema/references.ts'
+import type { Observe } from './json-schema/sendable.ts'
+
+/**
+ * What a Fastify validator compiler returns. The function either returns a boolean and sets
+ * `errors`, as Ajv does, or returns `{ error }` or `{ value }`.
+ */
+export interface ValidateFunction {
+  (data: unknown): unknown
+  /** Set by Ajv when the function returns a promise. */
+  readonly $async?: boolean
+  errors?: ReadonlyArray<{ readonly instancePath?: string, readonly message?: string }> | null
+}
+
+/**
+ * Compiles the message schemas of one route. Both compilers throw for an invalid schema. They
+ * compile `part`, which is either the user's schema, `whole`, or was derived from it.
+ */
+export interface MessageCompilers {
+  /** Compiles a validator. For JSON Schema it does not modify the message. */
+  readonly validator: (part: object, whole: object) => ValidateFunction
+  /** Compiles a serializer that writes only the properties that the schema declares. */
+  readonly serializer: (part: object, whole: object) => (message: unknown) => string
+  /** False for the schemas of zod and similar libraries, whose structure we do not inspect. */
+  readonly isJsonSchema: (schema: object) => boolean
+  /** False when the route uses Fastify's default validator, which only knows JSON Schema. */
+  readonly hasCustomValidator: boolean
+  /** True when the app has set a serializer compiler, whose output may have any form. */
+  readonly hasCustomSerializer: boolean
+  /** Prepares a schema for resolving its references, including those to shared schemas. */
+  readonly locate: (schema: object) => Located
+  /** Is shown the values that a JSON Schema's serializer may not write as they are. */
+  readonly observe?: Observe
+  /** Called when a JSON Schema's serializer has replaced a value with the schema's `const`. */
+  readonly onOverwrite?: OnOverwrite
+  /** Called when a validator that should strip a message has returned no copy of it. */
+  readonly onUncopied?: (message: unknown) => void
+  /** Called when the serializer has turned a message that is a string into an object. */
+  readonly onStringAsObject?: () => void
+}

@@ -1,0 +1,232 @@
+import { isRecord } from '../../../wire/objects.ts'
+import { looksThenable, toJson } from '../../foreign-value.ts'
+import { literalsOf } from './discriminator.ts'
+import { conjunctsOf, enter, resolve, type Located } from './references.ts'
+import { alternativesOf, toObject, type SchemaObject } from './subschemas.ts'
+
+/** Throws a TypeError when JSON cannot represent a part of the value. */
+type CheckSendable = (value: unknown) => void
+
+/** Called for a value that is not plain data, such as a promise, a function or `Infinity`. */
+export type Observe = (value: unknown) => void
+
+/**
+ * Builds a check that rejects functions, symbols, and undefined in arrays. Without it,
+ * fast-json-stringify would write `undefined`, `null` or the source text of a function, and
+ * JSON.stringify would silently omit the value.
+ *
+ * The check only visits what the serializer will write. A property that the schema strips may hold
+ * anything, such as a callback or an entity's reference back to its parent.
+ */
+export function buildCheckSendable (schema: Located, observe?: Observe): CheckSendable {
+  return new CheckBuilder(observe).build(schema)
+}
+
+class CheckBuilder {
+  readonly #checks = new Map<SchemaObject, CheckSendable>()
+  readonly #observe: Observe | undefined
+  readonly #checkAll: CheckSendable = (value) => checkAll(value, this.#observe)
+  readonly #checkLeaf: CheckSendable = (value) => checkLeaf(value, this.#observe)
+
+  constructor (observe: Observe | undefined) {
+    this.#observe = observe
+  }
+
+  build (located: Located): CheckSendable {
+    const known = this.#checks.get(located.schema)
+    if (known !== undefined) return known
+    // A recursive schema needs its check before that is built.
+    this.#checks.set(located.schema, (value) => check(value))
+    const check: CheckSendable = this.#buildNew(located)
+    this.#checks.set(located.schema, check)
+    return check
+  }
+
+  #buildNew (located: Located): CheckSendable {
+    const conjuncts = conjunctsOf(located)
+    if (conjuncts.some(hasUnknownReference)) return this.#checkAll
+    const checks = conjuncts.flatMap((conjunct) => [
+      this.#buildProperties(conjunct),
+      this.#buildOtherProperties(conjunct),
+      this.#buildItems(conjunct),
+      this.#buildBranches(conjunct)
+    ]).filter((check) => check !== undefined)
+    if (checks.length === 1) return checks[0] as CheckSendable
+    if (checks.length > 1) return (value) => { for (const check of checks) check(value) }
+    const allowsAnything = conjuncts.every(({ schema }) =>
+      schema.type === undefined && literalsOf(schema) === undefined)
+    return allowsAnything ? this.#checkAll : this.#checkLeaf
+  }
+
+  #buildChild (child: unknown, parent: Located): CheckSendable {
+    return this.build(enter(toObject(child), parent))
+  }
+
+  #buildProperties (located: Located): CheckSendable | undefined {
+    const { properties } = located.schema
+    if (!isRecord(properties)) return undefined
+    const checks = Object.entries(properties)
+      .map(([name, child]) => [name, this.#buildChild(child, located)] as const)
+    // The serializer reads declared properties from any object, such as the `message` of an error.
+    const observe = this.#observe
+    const observeUnread: Observe | undefined = observe && ((value) => {
+      const isRead = typeof value === 'object' && checks.some(([name]) => name in (value as object))
+      if (!isRead || looksThenable(value)) observe(value)
+    })
+    return forObjects(observeUnread, compilePropertyChecks(checks, this.#checkLeaf))
+  }
+
+  #buildOtherProperties (located: Located): CheckSendable | undefined {
+    const { properties = {}, patternProperties, additionalProperties = false } = located.schema
+    const patterns = Object.entries(toObject(patternProperties)).map(([pattern, child]) =>
+      ({ pattern: new RegExp(pattern), check: this.#buildChild(child, located) }))
+    if (additionalProperties !== false) {
+      patterns.push({ pattern: /^/, check: this.#buildChild(additionalProperties, located) })
+    }
+    if (patterns.length === 0) return undefined
+    return forObjects(this.#observe, (object) => {
+      if (Array.isArray(object)) return this.#checkAll(object)
+      for (const name of Object.keys(object)) {
+        if (Object.hasOwn(properties as object, name)) continue
+        patterns.find(({ pattern }) => pattern.test(name))?.check(object[name])
+      }
+    })
+  }
+
+  #buildItems (located: Located): CheckSendable | undefined {
+    const { type, items } = located.schema
+    if (items === undefined && ![type].flat().includes('array')) return undefined
+    if (!Array.isArray(items)) {
+      const check = this.#buildChild(items, located)
+      return (value) => Array.isArray(value) ? checkItems(value, check) : this.#checkLeaf(value)
+    }
+    const checks = items.map((item) => this.#buildChild(item, located))
+    return (value) =>
+      Array.isArray(value) ? checkTuple(value, checks, this.#checkAll) : this.#checkLeaf(value)
+  }
+
+  /** Checks the branch of a union or a condition that the serializer is expected to choose. */
+  #buildBranches (located: Located): CheckSendable | undefined {
+    const { schema } = located
+    const pairs = schema.if === undefined
+      ? alternativesOf(schema).map((member) => [member, member])
+      : [[schema.if, schema.then], [{}, schema.else]]
+    const branches = pairs.map(([condition, branch]) => ({
+      mayMatch: buildMayMatch(enter(toObject(condition), located)),
+      check: branch === undefined ? this.#checkLeaf : this.#buildChild(branch, located)
+    }))
+    if (branches.length === 0) return undefined
+    if (branches.every(({ check }) => check === this.#checkLeaf)) return this.#checkLeaf
+    return (value) => {
+      if (typeof value !== 'object' || value === null) return this.#checkLeaf(value)
+      branches.find(({ mayMatch }) => mayMatch(value as Fields))?.check(value)
+    }
+  }
+}
+
+type Fields = Readonly<Record<string, unknown>>
+
+function hasUnknownReference (located: Located): boolean {
+  const { $ref } = located.schema
+  return typeof $ref === 'string' && resolve($ref, located) === undefined
+}
+
+/** A shallow test of an object or array: its type, its required fields and their literals. */
+function buildMayMatch (located: Located): (value: Fields) => boolean {
+  const tests = conjunctsOf(located).flatMap(({ schema }) => {
+    const types = [schema.type ?? ['object', 'array']].flat()
+    const required = (schema.required ?? []) as readonly string[]
+    const properties = toObject(schema.properties)
+    return [
+      (value: Fields) => types.includes(Array.isArray(value) ? 'array' : 'object'),
+      ...required.map((name) => {
+        const literals: readonly unknown[] | undefined = literalsOf(toObject(properties[name]))
+        return (value: Fields) => literals?.includes(value[name]) ?? value[name] !== undefined
+      })
+    ]
+  })
+  return (value) => tests.every((test) => test(value))
+}
+
+/** Applies a check to what the serializer sees of an object: the result of `toJSON`, if any. */
+function forObjects (observe: Observe | undefined, check: (object: Fields) => void): CheckSendable {
+  return (value) => {
+    if (typeof value !== 'object' || value === null) return checkLeaf(value, observe)
+    if (observe !== undefined && !isPlainData(value)) observe(value)
+    const json = toJson(value)
+    if (json === undefined) reject(json)
+    if (typeof json === 'object' && json !== null) check(json as Fields)
+    else checkLeaf(json, observe)
+  }
+}
+
+/**
+ * Generates a function with the property names in its source text, as fast-json-stringify does. In
+ * a loop over the names, the lookups would take as long as the serializer itself.
+ */
+function compilePropertyChecks (
+  checks: ReadonlyArray<readonly [name: string, check: CheckSendable]>, leafCheck: CheckSendable
+): (object: Fields) => void {
+  const lines = checks.map(([name, check], i) => {
+    const value = `json[${JSON.stringify(name)}]`
+    return check === leafCheck
+      ? `if (typeof (v = ${value}) !== 'string' && !Number.isFinite(v)) checks[${i}](v)`
+      : `checks[${i}](${value})`
+  })
+  // eslint-disable-next-line no-new-func -- the names come from the app's schema, and are quoted
+  const create = new Function('checks', `return (json) => { let v\n${lines.join('\n')} }`)
+  return create(checks.map(([, check]) => check)) as (object: Fields) => void
+}
+
+function checkItems (items: readonly unknown[], check: CheckSendable): void {
+  for (let i = 0; i < items.length; i++) {
+    const item = items[i]
+    if (item === undefined) reject(item)
+    check(item)
+  }
+}
+
+function checkTuple (
+  items: readonly unknown[], checks: readonly CheckSendable[], checkRest: CheckSendable
+): void {
+  for (const [i, item] of items.entries()) {
+    if (item === undefined) reject(item)
+    const check = checks[i] ?? checkRest
+    check(item)
+  }
+}
+
+/** Checks everything that JSON.stringify would write. */
+export function checkAll (value: unknown, observe?: Observe): void {
+  // Only a declared integer can hold a bigint.
+  if (typeof value === 'bigint') observe?.(value)
+  if (typeof value !== 'object' || value === null) return checkLeaf(value, observe)
+  if (observe !== undefined && !isPlainData(value)) observe(value)
+  const json = toJson(value)
+  if (json !== value) {
+    if (json === undefined) reject(json)
+    return checkAll(json, observe)
+  }
+  if (Array.isArray(value)) {
+    checkItems(value, observe === undefined ? checkAll : (item) => checkAll(item, observe))
+  } else if (!ArrayBuffer.isView(value)) {
+    for (const name of Object.keys(value)) checkAll((value as Fields)[name], observe)
+  }
+}
+
+function checkLeaf (value: unknown, observe: Observe | undefined): void {
+  // For a string, the serializer writes the source of a regular expression.
+  if (observe !== undefined && !isPlainData(value) && !(value instanceof RegExp)) observe(value)
+  if (typeof value === 'function' || typeof value === 'symbol') reject(value)
+}
+
+/** Looks at the value itself, and not at what it contains. */
+function isPlainData (value: unknown): boolean {
+  if (typeof value === 'number') return Number.isFinite(value)
+  if (typeof value !== 'object') return typeof value !== 'function' && typeof value !== 'symbol'
+  return value === null || Object.getPrototypeOf(value) === Object.prototype || Array.isArray(value)
+}
+
+function reject (value: unknown): never {
+  throw new TypeError(`${typeof value === 'undefined' ? '' : 'a '}${typeof value} is not JSON`)
+}

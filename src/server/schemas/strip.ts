@@ -1,0 +1,120 @@
+import { isAnyArrayBuffer, isMap, isSet } from 'node:util/types'
+import { isPlainObject, toJson } from '../foreign-value.ts'
+import { buildCheck, Mismatch, rejectPromise, type Check } from './check.ts'
+import type { MessageCompilers } from './compilers.ts'
+import { buildSerialize } from './serialize.ts'
+import { buildZodEncode, hasZodCodec } from './zod/zod.ts'
+
+/**
+ * Builds the function that applies a `send` schema for a codec other than JSON. It returns a copy
+ * with only the declared properties, because the message belongs to the handler.
+ *
+ * For JSON Schema the message is serialized and parsed again, so that every codec strips exactly
+ * what JSON does. Values that would not survive that round trip, such as bytes and bigints, are
+ * then restored from the original. The schemas of other libraries return a stripped copy when they
+ * validate.
+ */
+export function buildStrip (
+  schema: object, compilers: MessageCompilers
+): (message: unknown) => unknown {
+  if (compilers.isJsonSchema(schema)) {
+    const serialize = buildSerialize(schema, compilers)
+    return (message) => {
+      const json = serialize(withPlaceholders(message))
+      if (typeof message === 'string' && json[0] === '{') compilers.onStringAsObject?.()
+      return restore(JSON.parse(json), message)
+    }
+  }
+  // The JSON serializer for zod encodes, whereas a validator would decode.
+  if (hasZodCodec(schema)) return buildZodEncode(schema)
+  // An app that only sends such schemas has no validator compiler for them.
+  const check = compilers.hasCustomValidator || !isStandardSchema(schema)
+    ? buildCheck(schema, compilers)
+    : buildStandardCheck(schema, 'the `send` schema')
+  return (message) => {
+    const stripped = check(message)
+    if (stripped instanceof Mismatch) throw stripped.toError()
+    if (stripped === message) compilers.onUncopied?.(message)
+    return stripped
+  }
+}
+
+interface StandardIssue {
+  readonly message: string
+  readonly path?: ReadonlyArray<PropertyKey | { readonly key: PropertyKey }> | undefined
+}
+
+/** The interface that zod, valibot and others share: https://standardschema.dev */
+interface StandardSchema {
+  readonly '~standard': {
+    readonly validate: (value: unknown) => {
+      readonly value?: unknown
+      readonly issues?: readonly StandardIssue[]
+    }
+  }
+}
+
+export function isStandardSchema (schema: object): schema is StandardSchema {
+  return '~standard' in schema
+}
+
+/** Validates with the schema itself. For a promise, FST_WEBSOCK_ASYNC names `source`. */
+export function buildStandardCheck (schema: StandardSchema, source: string): Check {
+  return (message) => {
+    const result = schema['~standard'].validate(message)
+    rejectPromise(result, source)
+    const [issue] = result.issues ?? []
+    if (issue === undefined) return result.value
+    const keys = Array.from(issue.path ?? [], (part) => typeof part === 'object' ? part.key : part)
+    return new Mismatch(`${['message', ...keys].map(String).join('/')} ${issue.message}`)
+  }
+}
+
+/** Replaces a value that JSON cannot represent. It is written as `true` if any value is allowed. */
+const PLACEHOLDER = { toJSON: () => true }
+
+/**
+ * Copies plain objects and arrays, replacing bytes, maps, sets and other buffers. It does not
+ * recurse, because the properties that will be stripped may form cycles or long chains.
+ */
+function withPlaceholders (message: unknown): unknown {
+  const copies = new Map<object, Record<string, unknown>>()
+  const replace = (value: unknown): unknown => {
+    if (typeof value !== 'object' || value === null) return value
+    if (value instanceof Uint8Array) return 'bytes'
+    if (!Array.isArray(value) && !isPlainObject(value)) {
+      return needsPlaceholder(value) ? PLACEHOLDER : value
+    }
+    const copy = copies.get(value) ?? (Array.isArray(value) ? [...value] : { ...value })
+    copies.set(value, copy as Record<string, unknown>)
+    return copy
+  }
+  const result = replace(message)
+  // The iteration also visits the copies that are added meanwhile.
+  for (const copy of copies.values()) {
+    for (const key of Object.keys(copy)) copy[key] = replace(copy[key])
+  }
+  return result
+}
+
+function needsPlaceholder (value: unknown): boolean {
+  return isMap(value) || isSet(value) || isAnyArrayBuffer(value) || ArrayBuffer.isView(value)
+}
+
+/** Puts the values that JSON has changed back into the parsed copy, in place. */
+function restore (parsed: unknown, original: unknown): unknown {
+  if (original instanceof Uint8Array) return original
+  if (parsed === true && needsPlaceholder(original)) return original
+  if (typeof original === 'bigint') return typeof parsed === 'number' ? original : parsed
+  if (typeof original === 'number') {
+    // JSON writes -0 as 0, and Infinity and NaN as null.
+    const isSameNumber = parsed === original || (parsed === null && !Number.isFinite(original))
+    return isSameNumber ? original : parsed
+  }
+  if (typeof parsed !== 'object' || parsed === null) return parsed
+  if (typeof original !== 'object' || original === null) return parsed
+  const copy = parsed as Record<string, unknown>
+  const source = toJson(original) as Readonly<Record<string, unknown>>
+  for (const key in copy) copy[key] = restore(copy[key], source[key])
+  return copy
+}
