@@ -1,5 +1,7 @@
 import { execFile } from 'node:child_process'
-import { cp, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
+import {
+  cp, mkdir, mkdtemp, readdir, readFile, realpath, rm, symlink, writeFile
+} from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { basename, dirname, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
@@ -8,6 +10,7 @@ import ts from 'typescript'
 import * as client from '../../src/client/index.ts'
 import * as plugin from '../../src/index.ts'
 import { skipOnWindows } from '../helpers/browser.ts'
+import { runNpm } from '../helpers/npm.ts'
 import { pack } from '../helpers/pack.ts'
 import { LONG } from '../helpers/scale.ts'
 
@@ -38,6 +41,34 @@ void t.test('prepare skips the build without devDependencies, in any folder', as
   await cp(join(root, 'scripts'), join(checkout, 'scripts'), { recursive: true })
   const { stderr } = await execute(process.execPath, [join(checkout, 'scripts/prepare.js')])
   t.match(stderr, 'the devDependencies are not installed')
+})
+
+void t.test('a file of an earlier build does not reach the package', {
+  skip: skipOnWindows('Installing with symlinks')
+}, async (t) => {
+  const checkout = await realpath(await mkdtemp(join(tmpdir(), 'fastify-websock-')))
+  t.teardown(() => rm(checkout, { recursive: true, force: true }))
+  await cp(join(root, 'scripts'), join(checkout, 'scripts'), { recursive: true })
+  await symlink(modules, join(checkout, 'node_modules'))
+  const manifest = JSON.parse(await readFile(join(root, 'package.json'), 'utf8'))
+  // Like the real build, this one only adds files.
+  manifest.scripts.build = 'mkdir -p dist && touch dist/current.js'
+  await writeFile(join(checkout, 'package.json'), JSON.stringify(manifest))
+  const leaveStaleFile = async (): Promise<void> => {
+    await mkdir(join(checkout, 'dist'), { recursive: true })
+    await writeFile(join(checkout, 'dist/moved.js'), '')
+  }
+
+  await leaveStaleFile()
+  const [{ files }] = JSON.parse(runNpm(checkout, 'pack', '--dry-run', '--json', '--silent'))
+  const packed = files.map(({ path }: { path: string }) => path)
+  t.strictSame(packed.sort(), ['dist/current.js', 'package.json'], 'npm pack')
+
+  // An install from a folder runs only this script.
+  await leaveStaleFile()
+  const env = { ...process.env, INIT_CWD: tmpdir(), npm_config_loglevel: 'silent' }
+  await execute(process.execPath, [join(checkout, 'scripts/prepare.js')], { env })
+  t.strictSame(await readdir(join(checkout, 'dist')), ['current.js'], 'prepare')
 })
 
 void t.test('the package', { skip: skipOnWindows('Installing with symlinks') }, async (t) => {
