@@ -100,6 +100,12 @@ for (const [name, step] of Object.entries(STEPS)) {
   })
 }
 
+void t.test('outside a loop, ws.drained is already settled on a closed connection', async (t) => {
+  const { ws } = await start(t)
+  ws.close()
+  t.equal(await Promise.race([ws.drained(), Promise.resolve('pending')]), false)
+})
+
 void t.test('a loop over ws.ask yields while a slow client drops the questions', async (t) => {
   const { client, ws } = await start(t, {}, { slowPeer: 'drop', maxBufferedBytes: 1024 })
   client.stopReading()

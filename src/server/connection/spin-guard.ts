@@ -27,12 +27,13 @@ export class SpinGuard {
     this.#connection = connection
   }
 
-  /** Counts a call that has failed. Await it before you report that failure. */
-  async yieldIfLooping (): Promise<void> {
+  /** Counts a call that has failed, and resolves with its result: immediately, except in a loop. */
+  async yieldIfLooping<Result> (result: Result): Promise<Result> {
     const { delivered, io: { loop }, phase, transport: { queue } } = this.#connection
     this.#calls = delivered === this.#delivered ? this.#calls + 1 : 1
     this.#delivered = delivered
     const limit = phase === 'open' && !queue.open ? MAX_CALLS_BEFORE_ABORT : MAX_CALLS
     if (this.#calls > limit) await loop.yieldIfDue()
+    return result
   }
 }
