@@ -46,7 +46,7 @@ export const auth: FastifyPluginAsyncTypebox<AuthOptions> = async (app, options)
         try {
           claims = await request.jwtVerify()
         } catch (error) {
-          if ((error as FastifyError).statusCode === 401) {
+          if (isInvalidToken(error as FastifyError)) {
             return ws.stop('normal', [4401, 'unauthorized'])
           }
           // The check itself has failed. This is logged, and the client reconnects.
@@ -62,4 +62,9 @@ export const auth: FastifyPluginAsyncTypebox<AuthOptions> = async (app, options)
       procedures: { whoami }
     }
   })
+}
+
+/** Not all of these errors have the status 401, such as that for another algorithm. */
+function isInvalidToken ({ code }: FastifyError): boolean {
+  return /^(FST|FAST)_JWT_/.test(code) && code !== 'FAST_JWT_KEY_FETCHING_ERROR'
 }

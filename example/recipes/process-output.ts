@@ -44,15 +44,19 @@ export const processOutput: FastifyPluginAsync<ProcessOutputOptions> = async (ap
             ])
             closeWithExitStatus(child, ws)
           } finally {
-            // Not in `terminate`, which would wait for a write that the process does not read.
+            // `terminate` may come too late: it waits for a write that the process does not read.
             child.kill('SIGKILL')
           }
         })
-        return ws.ok(child.stdin)
+        return ws.ok(child)
       },
-      async handleIn ({ data }, stdin) {
+      async handleIn ({ data }, { stdin }) {
         // The client's next message waits until this one is written.
         await new Promise((resolve) => stdin.write(data, resolve))
+      },
+      terminate (_reason, child) {
+        // No task starts if the server has closed the connection during `init`.
+        child.kill('SIGKILL')
       }
     }
   })

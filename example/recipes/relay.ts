@@ -24,8 +24,12 @@ export const relay: FastifyPluginAsync<RelayOptions> = async (app, options) => {
         return reply.code(401).send()
       }
     },
-    // Gives a slow client time to read the last messages.
-    websocketOptions: { closeTimeoutMs: 30_000 },
+    websocketOptions: {
+      // Gives a slow client time to read the last messages.
+      closeTimeoutMs: 30_000,
+      // Forwards what the client sends during a shutdown.
+      shutdownMessages: 'finish'
+    },
     websocketHandler: {
       async init (_args, ws) {
         const upstream = new WebSocket(upstreamUrl, {

@@ -49,6 +49,8 @@ for (const [name, [path, start]] of Object.entries(SESSION_ROUTES)) {
     for (const headers of [
       {},
       { authorization: 'Bearer garbled' },
+      { authorization: 'Bearer two words' },
+      { authorization: `Bearer ${Buffer.from('{"alg":"RS256"}').toString('base64url')}.e30.c2ln` },
       await sign(t, 'another secret', 3600),
       await sign(t, SECRET, -3600)
     ]) {

@@ -3,6 +3,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { Test } from 'tap'
 import { pass } from '../connection/shutdown-helpers.ts'
 import { refused, type Client } from '../helpers/client.ts'
+import { connectRaw, frame, handshake, wireUntilClose } from '../helpers/raw.ts'
 import { until } from '../helpers/until.ts'
 import { test } from '../pubsub/frozen-clock.ts'
 import { startPlugin } from './helpers.ts'
@@ -141,4 +142,20 @@ test('app.close() kills the process of a stalled client after one second', async
   t.equal((await client.closed).code, 1012)
   await clock.runUntilSettled(closed)
   t.strictSame(logs, [])
+})
+
+test('kills the process if the server closes the connection while it starts', async (t) => {
+  const children: ChildProcess[] = []
+  const collect = (message: any): void => { children.push(message.process) }
+  subscribe('child_process', collect)
+  t.teardown(() => {
+    unsubscribe('child_process', collect)
+    for (const child of children) child.kill()
+  })
+  const { port } = await start(t, IDLE)
+  const upgrade = Buffer.from(handshake('/ws/process', { Cookie: 'user=ann' }))
+  const client = await connectRaw(t, port)
+  client.write(Buffer.concat([upgrade, frame(1, 'invalid', { masked: false })]))
+  t.strictSame(await wireUntilClose(client), ['close 1002'])
+  await until(() => children.some(({ signalCode }) => signalCode === 'SIGKILL'))
 })

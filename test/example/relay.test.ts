@@ -199,13 +199,25 @@ test('app.close() closes both sides after one second', async (t, clock) => {
   t.strictSame(logs, [])
 })
 
+test('forwards what the client sends during a shutdown', async (t, clock) => {
+  const { app, client, upstream, logs } = await startConnected(t)
+  const closed = app.close()
+  await pass(clock, 500)
+  client.send('last')
+  t.equal(await upstream.next(), 'last')
+  await pass(clock, 1100)
+  t.equal((await client.closed).code, 1012)
+  await clock.runUntilSettled(closed)
+  t.strictSame(logs, [])
+})
+
 test('with a stalled client, app.close() closes the upstream after 5 s', async (t, clock) => {
   const { app, client, upstream, logs } = await startWithStalledClient(t)
   const closed = app.close()
   await pass(clock, 5200)
   t.equal((await upstream.closed).code, 1001)
-  t.strictSame(logs.map(({ err }) => err?.code), ['FST_WEBSOCK_CALLBACK_TIMEOUT'])
   client.socket.resume()
   t.equal((await client.closed).code, 1012)
   await clock.runUntilSettled(closed)
+  t.strictSame(logs, [])
 })
