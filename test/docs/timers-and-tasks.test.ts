@@ -10,7 +10,8 @@ import { runBlockWithImports } from './run-block.ts'
 const PAGE = 'docs/guides/background-jobs.md'
 
 async function startRoute (t: Test, path: string, scope: object = {}, modules = {}) {
-  const server = await startServer(t, (app) => runBlockWithImports(PAGE, path, { app, ...scope }, modules), {
+  const addRoute = (app: object) => runBlockWithImports(PAGE, path, { app, ...scope }, modules)
+  const server = await startServer(t, addRoute, {
     websock: { heartbeatIntervalMs: 0 }
   })
   const stats = () => server.app.websock.stats().routes[path]
