@@ -80,6 +80,8 @@ async function compare (
       // A renamed strategy matches any value of a polling request, and then the `open` gets 404.
       const isRenamed = Object.values(plan.strategies).some((given) => given?.kind === 'renamed')
       if (isRenamed && [400, 404].includes(seen.open.status)) return seen.open
+      // Like the GET, it gets 414 instead if another route's parameter is too long.
+      if (isRenamed && expected.status === 414 && seen.open.status === 414) return seen.open
       return await send(alone, polling, 'open ')
     }
   }
