@@ -1,9 +1,10 @@
 import { spawn, type ChildProcess, type SpawnOptions } from 'node:child_process'
 import { randomInt } from 'node:crypto'
+import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { createServer, type AddressInfo } from 'node:net'
+import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -192,19 +193,26 @@ async function untilPrinted (
 
 /**
  * Finds a free port below the ephemeral range, so that no client takes it while a broker restarts.
+ * No other test is given the same port until this process exits.
  */
 export async function findFreePort (): Promise<number> {
-  const server = createServer().listen(randomInt(12_000, 32_000), '127.0.0.1')
+  const port = randomInt(12_000, 32_000)
   try {
+    await reserve(port)
+    const server = createServer().listen(port, '127.0.0.1')
     await once(server, 'listening')
+    await once(server.close(), 'close')
+    return port
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw error
     return findFreePort()
   }
-  const { port } = server.address() as AddressInfo
-  server.close()
-  await once(server, 'close')
-  return port
+}
+
+/** Binds the UDP port of the same number, as a lock between processes that leaves TCP free. */
+async function reserve (port: number): Promise<void> {
+  const lock = createSocket('udp4').bind(port, '127.0.0.1').unref()
+  await once(lock, 'listening')
 }
 
 /** In /proc the state of a thread follows its name in parentheses (proc(5)). */
