@@ -141,7 +141,8 @@ export class EventLoop {
    */
   async yieldIfRetrying (): Promise<void> {
     if (this.#failuresInTurn++ === 0) {
-      this.atEndOfTurn({ endTurn: () => { this.#failuresInTurn = 0 } })
+      // Not `atEndOfTurn`, which would keep an idle process alive for another turn.
+      setImmediate(() => { this.#failuresInTurn = 0 }).unref()
     }
     if (this.#failuresInTurn > MAX_FAILURES_PER_TURN) await this.yieldIfDue()
   }

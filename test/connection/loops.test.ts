@@ -1,6 +1,7 @@
 // On a closed connection, several promises settle immediately. A loop that awaits one of them must
 // still let the event loop run, or nothing could ever end it.
 import type { Duplex } from 'node:stream'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import { createProcedure, topic, type WebsockOptions } from '../../src/index.ts'
 import { connectManually } from '../helpers/manual-link.ts'
@@ -132,6 +133,18 @@ void t.test('a failed ask that is not retried does not wait for another turn', a
     await Promise.allSettled([ref.ask({}), ref.replace()])
   }
   t.equal(hasTurned, false)
+})
+
+void t.test('a failed ask schedules nothing that keeps the process alive', async (t) => {
+  const { app } = await start(t)
+  const countImmediates = (): number =>
+    process.getActiveResourcesInfo().filter((type) => type === 'Immediate').length
+  // Ends the turn in which the connection opened.
+  await nextTurn()
+  await nextTurn()
+  const before = countImmediates()
+  await Promise.allSettled([app.websock.ref('restarted.1').ask({})])
+  t.equal(countImmediates(), before)
 })
 
 void t.test('a join\'s signal is aborted before its methods settle immediately', async (t) => {
