@@ -57,6 +57,9 @@ export const processOutput: FastifyPluginAsync<ProcessOutputOptions> = async (ap
       terminate (_reason, child) {
         // No task starts if the server has closed the connection during `init`.
         child.kill('SIGKILL')
+        // Its own children could keep these pipes open, and with them the server's process.
+        child.stdout.destroy()
+        child.stderr.destroy()
       }
     }
   })

@@ -51,6 +51,18 @@ function isRunning (pid: number): boolean {
   }
 }
 
+/** Collects the processes that start from now on, and kills them after the test. */
+function watchChildren (t: Test): ChildProcess[] {
+  const children: ChildProcess[] = []
+  const collect = (message: any): void => { children.push(message.process) }
+  subscribe('child_process', collect)
+  t.teardown(() => {
+    unsubscribe('child_process', collect)
+    for (const child of children) child.kill()
+  })
+  return children
+}
+
 const outputOf = ({ received }: Client): string => Buffer.concat(received as Buffer[]).toString()
 
 test('rejects a stranger', async (t) => {
@@ -122,14 +134,25 @@ test('a client that leaves kills a process that does not read its input', async 
 })
 
 test('a client that leaves immediately kills the process', async (t) => {
-  const children: ChildProcess[] = []
-  const collect = (message: any) => children.push(message.process)
-  subscribe('child_process', collect)
-  t.teardown(() => unsubscribe('child_process', collect))
+  const children = watchChildren(t)
   const { open, logs } = await start(t, IDLE)
   const client = await open()
   client.socket.terminate()
   await until(() => children.some(({ signalCode }) => signalCode === 'SIGKILL'))
+  t.strictSame(logs, [])
+})
+
+test('closes the pipes that a child of the killed process keeps open', async (t) => {
+  const children = watchChildren(t)
+  const { open, logs } = await start(t, `require('node:child_process')
+    .spawn(process.execPath, ['-e', ${JSON.stringify(IDLE)}], { stdio: 'inherit' })`)
+  const client = await open()
+  const grandchild = Number(String(await client.next()))
+  t.teardown(() => process.kill(grandchild))
+  const child = children.at(-1)!
+  client.socket.terminate()
+  await until(() => child.stdio.every((pipe) => pipe?.destroyed))
+  t.equal(isRunning(grandchild), true)
   t.strictSame(logs, [])
 })
 
@@ -145,13 +168,7 @@ test('app.close() kills the process of a stalled client after one second', async
 })
 
 test('kills the process if the server closes the connection while it starts', async (t) => {
-  const children: ChildProcess[] = []
-  const collect = (message: any): void => { children.push(message.process) }
-  subscribe('child_process', collect)
-  t.teardown(() => {
-    unsubscribe('child_process', collect)
-    for (const child of children) child.kill()
-  })
+  const children = watchChildren(t)
   const { port } = await start(t, IDLE)
   const upgrade = Buffer.from(handshake('/ws/process', { Cookie: 'user=ann' }))
   const client = await connectRaw(t, port)
