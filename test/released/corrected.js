@@ -30,6 +30,16 @@ module.exports = {
       reason: 'a client that kept sending stayed behind by its backlog for good, or lost messages'
     }
   },
+  'test/connection/aborted-callbacks.test.ts': {
+    'an abort of guard is not reported': {
+      releases: ['1.0.5'],
+      reason: 'the message that the guard was checking was lost silently'
+    },
+    'an abort of guard drops a queued message, and is then reported': {
+      releases: ['1.0.5'],
+      reason: 'two messages were lost, and only one was counted'
+    }
+  },
   'test/engines/local.test.ts': {
     'a folder that is open to others is refused until it is closed to them': {
       releases: ['0.3.0'],
