@@ -1,0 +1,165 @@
+// The limits of a sender that awaits `ws.drained()`. pacing-matrix.test.ts uses real sockets.
+import type { Test } from 'tap'
+import { startManual, type ManualClient } from '../helpers/manual-link.ts'
+import { text } from '../helpers/raw.ts'
+import type { Handler } from '../helpers/server.ts'
+import { turns } from '../helpers/until.ts'
+import { exactTest as test } from '../pubsub/frozen-clock.ts'
+
+const LIMITS = { maxBufferedBytes: 10 * (100 + 256) }
+/** Its frame has 100 bytes, so ten of them fill the backlog. */
+const SMALL = 'x'.repeat(98)
+const IMAGE = Buffer.alloc(100_000)
+const SLOW_PEER = [{ code: 1013, error: { code: 'FST_WEBSOCK_SLOW_PEER' } }]
+
+function received (client: ManualClient): string[] {
+  return client.frames()
+    .filter(({ opcode }) => opcode < 8)
+    .map(({ payload }) => payload.equals(IMAGE) ? 'image' : String(payload))
+}
+
+/** Connects a client that has read nothing of a paced image. */
+async function startDownload (t: Test, handler?: Handler) {
+  const connected = await startManual(t, LIMITS, handler)
+  connected.client.stopReading()
+  connected.ws.send(IMAGE)
+  const drained = connected.ws.drained()
+  await turns()
+  return { ...connected, drained }
+}
+
+for (const kind of ['sync', 'async']) {
+  test(`ws.drained waits for a task's first message, after a ${kind} result`, async (t) => {
+    let isDrained = false
+    const { client } = await startManual(t, LIMITS, {
+      handleIn (_message, _state, ws) {
+        ws.run(async () => {
+          ws.send(IMAGE)
+          isDrained = await ws.drained()
+          ws.send('end')
+        })
+        const result = ws.push('started')
+        return kind === 'sync' ? result : Promise.resolve(result)
+      }
+    })
+    client.stopReading()
+    await client.send(text('go'))
+    t.equal(isDrained, false)
+    await client.read()
+    t.equal(isDrained, true)
+    t.strictSame(received(client), ['started', 'image', 'end'])
+  })
+}
+
+test('calls of ws.drained do not make small messages overtake the result', async (t) => {
+  const rows = Array(50).fill('x'.repeat(64))
+  const { client } = await startManual(t, LIMITS, {
+    handleIn (_message, _state, ws) {
+      for (const row of rows) {
+        ws.run(async () => {
+          ws.send(row)
+          await ws.drained()
+        })
+      }
+      return ws.push('started')
+    }
+  })
+  await client.send(text('go'))
+  t.strictSame(received(client), ['started', ...rows])
+})
+
+test('ws.drained resolves with false if the callback that started its task stops', async (t) => {
+  let drained
+  const { client } = await startManual(t, LIMITS, {
+    handleIn (_message, _state, ws) {
+      ws.run(async () => {
+        ws.send(IMAGE)
+        drained = await ws.drained()
+      })
+      return ws.stop()
+    }
+  })
+  client.stopReading()
+  await client.send(text('go'))
+  t.equal(drained, false)
+})
+
+test('messages and broadcasts queue behind a paced message, in order', async (t) => {
+  const { app, client, ws, drained } = await startDownload(t, {
+    init (_args, ws) { ws.subscribe('room') }
+  })
+  ws.send('progress')
+  app.websock.broadcast('room', 'news')
+  t.equal(app.websock.stats().slowPeers.count, 1)
+  await client.read()
+  t.equal(await drained, true)
+  t.strictSame(received(client), ['image', 'progress', 'news'])
+})
+
+test('only maxBufferedBytes queue behind it, however often ws.drained is called', async (t) => {
+  const { ws, reasons } = await startDownload(t)
+  let accepted = 0
+  for (; accepted < 50 && ws.send(SMALL); accepted++) void ws.drained()
+  await turns()
+  t.equal(accepted, 10)
+  t.match(reasons, SLOW_PEER)
+})
+
+test('a second large message counts toward that limit', async (t) => {
+  const { ws } = await startDownload(t)
+  t.equal(ws.send(IMAGE), true)
+  void ws.drained()
+  t.equal(ws.send(SMALL), false)
+})
+
+test('nothing queues behind a large message once its sender has stopped pacing', async (t) => {
+  const { client, ws } = await startDownload(t)
+  await client.read()
+  client.stopReading()
+  ws.send(IMAGE)
+  await turns()
+  t.equal(ws.send(SMALL), false)
+})
+
+test('the mailbox runs during a download, until a callback returns a message', async (t) => {
+  const handled: unknown[] = []
+  const { client, ws } = await startDownload(t, {
+    handleIn ({ data }, _state, ws) {
+      handled.push(data)
+      return data === 'status' ? ws.push('busy') : ws.ok()
+    }
+  })
+  ws.send('progress')
+  await client.send(text('typing'), text('cancel'), text('status'), text('later'))
+  t.strictSame(handled, ['typing', 'cancel', 'status'])
+  await client.read()
+  t.equal(handled.at(-1), 'later')
+  t.strictSame(received(client), ['image', 'progress', 'busy'])
+})
+
+test('a stalled client is closed after 15 s, and nothing follows the loss', async (t, clock) => {
+  const { client, ws, reasons, drained } = await startDownload(t)
+  ws.signal.addEventListener('abort', () => ws.send('last'))
+  ws.send('lost')
+  t.equal(await clock.runUntil(() => reasons.length > 0), 15_000)
+  t.match(reasons, SLOW_PEER)
+  t.equal(await drained, false)
+  await client.read()
+  t.strictSame(received(client), ['image'])
+})
+
+test('ws.drained makes no room after a broadcast has been lost', async (t) => {
+  const { app, client, ws } = await startManual(t, LIMITS, {
+    init (_args, ws) { ws.subscribe('room') }
+  })
+  client.stopReading()
+  ws.send(IMAGE)
+  await turns()
+  app.websock.broadcast('room', 'lost')
+  void ws.drained()
+  app.websock.broadcast('room', 'later')
+  await turns()
+  await client.read()
+  t.strictSame(received(client), ['image'])
+  t.equal(client.closeCode, 1013)
+})
