@@ -86,6 +86,8 @@ export class AnswerWriter {
         await send({ event: 'text', from, text })
         from += text.length
       }
+      // Some SDKs, such as openai, end without an error when they are aborted.
+      signal.throwIfAborted()
       await this.#end(id, false)
     } catch (error) {
       // After a shutdown, the process that the client reconnects to ends the answer.

@@ -98,6 +98,20 @@ void t.test('reports an answer that a deploy has interrupted as failed', async (
   t.equal(cluster.runs, 1)
 })
 
+void t.test('sends no clean end if the model ends without an error in a shutdown', async (t) => {
+  const cluster = createCluster(t, async function * (signal) {
+    yield 'one '
+    await once(signal, 'abort')
+  })
+  const before = await cluster.startNode()
+  await (await visit(t, before)).next()
+  await before.app.close()
+
+  const page = await visit(t, await cluster.startNode())
+  t.strictSame(await readToEnd(page), { text: 'one ', failed: true })
+  t.strictSame(before.logs, [])
+})
+
 void t.test('notifies a reader on another node when the writing node stops', async (t) => {
   const cluster = createCluster(t, waitForShutdown)
   const writer = await cluster.startNode()

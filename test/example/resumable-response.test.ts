@@ -1,3 +1,5 @@
+import { once } from 'node:events'
+import { mock } from 'node:test'
 import t from 'tap'
 import type { Teardown, TestServer } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
@@ -8,7 +10,7 @@ const text = (text: string) => ({ event: 'text', text })
 const end = (failed: boolean) => ({ event: 'end', failed })
 
 /** Returns a function that starts a node, and counts the model's runs on all of them. */
-function createCluster (t: Teardown, generate: () => AsyncIterable<string>) {
+function createCluster (t: Teardown, generate: (signal: AbortSignal) => AsyncIterable<string>) {
   const network = createNetwork()
   const deadlines = new Map<string, number>()
   const cluster = { runs: 0, deadlines, startNode }
@@ -17,9 +19,9 @@ function createCluster (t: Teardown, generate: () => AsyncIterable<string>) {
     const websock = { engine: network.createEngine() }
     return startPlugin(t, 'recipes/resumable-response', { options: { model, claim }, websock })
   }
-  function model (): AsyncIterable<string> {
+  function model (_prompt: string, signal: AbortSignal): AsyncIterable<string> {
     cluster.runs++
-    return generate()
+    return generate(signal)
   }
   async function claim (id: string, deadline: number) {
     const isNew = !deadlines.has(id)
@@ -79,4 +81,18 @@ void t.test('ends the response of a stopped process at its deadline', async (t) 
   const reloaded = await visit(t, await cluster.startNode())
   t.strictSame(await readToEnd(reloaded), [text('one'), end(true)])
   t.equal(cluster.runs, 1)
+})
+
+void t.test('fails a response whose model ends without an error at the timeout', async (t) => {
+  const timeout = new AbortController()
+  const mocked = mock.method(AbortSignal, 'timeout', () => timeout.signal)
+  t.teardown(() => mocked.mock.restore())
+  const node = await createCluster(t, async function * (signal) {
+    yield 'one'
+    if (!signal.aborted) await once(signal, 'abort')
+  }).startNode()
+  const page = await visit(t, node)
+  await until(() => page.messages.length === 1)
+  timeout.abort()
+  t.strictSame(await readToEnd(page), [text('one'), end(true)])
 })
