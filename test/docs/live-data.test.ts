@@ -9,7 +9,7 @@ import * as websockClient from '../../src/client/index.ts'
 import * as websock from '../../src/index.ts'
 import { startServer } from '../helpers/server.ts'
 import { gate } from '../helpers/until.ts'
-import { loadReact, renderHook, VERSIONS, type Libraries } from '../react/helpers.ts'
+import { loadReact, renderHook, serve, VERSIONS, type Libraries } from '../react/helpers.ts'
 import { namedBlocksOf, readPage } from './pages.ts'
 
 const { connect, createApi, queryOf } = websockClient
@@ -155,6 +155,29 @@ for (const version of VERSIONS) {
 
     hook.render(true)
     await hook.until((titles) => titles === 'new,ann,ann,new')
+  })
+
+  void t.test(`React ${version}: shows the notice while the first join fails`, async (t) => {
+    let isDown = true
+    const changes = websock.createProcedure().join({
+      message: websock.typed<object>(),
+      handler () {
+        if (isDown) throw new Error('The database is down')
+      }
+    })
+    const { api, network } = await serve(t, { changes })
+    const { LiveQueries } = runBlock(blocks.get('live-queries.tsx')!, react, {
+      'fastify-websock/react': react.hooks
+    })
+    const useHasNotice = () => LiveQueries({ api }) !== null
+    const hook = renderHook(t, react, useHasNotice, {}, provide(new QueryClient()))
+
+    await hook.until((hasNotice) => hasNotice)
+    isDown = false
+    await hook.until((hasNotice) => !hasNotice)
+    network.disconnect()
+    await hook.until((hasNotice) => hasNotice)
+    t.strictSame(hook.history(String), ['false', 'true', 'false', 'true'])
   })
 
   void t.test(`React ${version}: a rollback ends with another user's change`, async (t) => {
