@@ -61,9 +61,10 @@ void t.test('the examples run in an empty folder below another project', async (
   t.match(await stopwatch('ann'), /^\{"name":"ann","seconds":\d+\}$/)
 
   await writeFile(join(project, 'greet.mts'), blockOf(README, 'greet.mts'))
-  const [, mount = ''] = /and add `(.+?)` before `listen`/.exec(README) ?? []
+  const [, importLine = '', mount = ''] =
+    /add `(.+?)` at the top, and add `(.+?)` before `listen`/.exec(README) ?? []
   const withGreet = server.replace('await app.listen', `${mount}\n$&`)
-  const greetPort = await serve(`import { route } from './greet.mjs'\n${withGreet}`)
+  const greetPort = await serve(`${importLine}\n${withGreet}`)
   const greeting = await runClient(README, 'call.mts', greetPort)
   t.equal(await greeting('Ann'), 'Hello, Ann!')
 
