@@ -12,6 +12,8 @@ export interface ConnectionEvents {
   receive (channel: string, payload: Uint8Array): void
   /** The socket is still open, but publications or a subscription may have been lost. */
   broken (reason: unknown): void
+  /** The client has stopped reconnecting because of its option `setting`. Follows a `change`. */
+  gaveUp (setting: string): void
 }
 
 /** A command name in lower case, followed by its arguments. */
