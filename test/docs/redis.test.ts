@@ -1,51 +1,137 @@
-// Runs the close hook of the page "Redis", next to an engine that has the same client.
+// Runs the close hooks, the ACL and the Sentinel settings of the page "Redis".
+import { runInThisContext } from 'node:vm'
 import { Redis } from 'ioredis'
-import { createClient } from 'redis'
+import { createClient, createSentinel } from 'redis'
+import { createClient as createClient5 } from 'redis5'
 import t, { type Test } from 'tap'
 import { redisEngine } from '../../src/engines/redis-engine.ts'
 import { findCodeBlock } from '../example/helpers.ts'
-import { startRedis } from '../helpers/brokers.ts'
+import { startRedis, type Broker } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
-import { startServer } from '../helpers/server.ts'
-import { until } from '../helpers/until.ts'
-import { runCode } from './run-block.ts'
+import { startEngine } from '../helpers/engines.ts'
+import { connectAdmin, REDIS_CLIENTS } from '../helpers/redis-clients.ts'
+import { addressOf, startSentinel } from '../helpers/redis-sentinel.ts'
+import { SENTINEL_CLIENTS } from '../helpers/redis-topologies.ts'
+import { LONG } from '../helpers/scale.ts'
+import { turns, until } from '../helpers/until.ts'
+import { startWithCloseHook } from './close-hook.ts'
+import { readPage } from './pages.ts'
 
-const HOOK = findCodeBlock('docs/deployment/redis.md', 'onClose')
+/** What the tests use of either package's clients. */
+interface Client {
+  readonly isOpen?: boolean
+  readonly status?: string
+  connect (): Promise<unknown>
+  set (key: string, value: string): Promise<unknown>
+}
+
+const PAGE = 'docs/deployment/redis.md'
 const options = { skip: skipWithout('redis-server') }
 
-void t.test('the hook closes a client that the app has connected', options, async (t) => {
-  const { app, client } = await start(t, HOOK)
+const clients = new Map<string, (t: Test, redis: Broker) => Promise<unknown>>()
+for (const { name, create } of REDIS_CLIENTS) {
+  if (LONG || name.endsWith('6')) clients.set(name, async (_t, { port }) => create(port))
+}
+for (const [name, create] of Object.entries(SENTINEL_CLIENTS)) {
+  if (LONG) clients.set(name, async (t, redis) => create([(await startSentinel(t, redis)).port]))
+}
+
+for (const [name, create] of clients) {
+  void t.test(`the close hook for ${name}`, options, async (t) => {
+    async function start (t: Test) {
+      const redis = await startRedis(t)
+      const client = await create(t, redis) as Client
+      return { redis, client, ...await startWithHook(t, client) }
+    }
+
+    await t.test('waits for a pending write, and not for its deadline', async (t) => {
+      const { app, redis, client, waiting } = await start(t)
+      await client.connect()
+      await redis.freeze()
+      const events: unknown[] = []
+      const written = client.set('key', 'value').then((reply) => events.push(reply))
+      const closed = app.close().then(() => events.push('closed'))
+      await waiting
+      await turns()
+      redis.thaw()
+      await Promise.all([written, closed])
+      t.strictSame(events, ['OK', 'closed'])
+      await until(() => client.isOpen === false || client.status === 'end')
+    })
+
+    for (const [state, fail] of [['stopped', 'kill'], ['frozen', 'freeze']] as const) {
+      await t.test(`ends with a pending write while Redis is ${state}`, async (t) => {
+        const { app, redis, client, expire } = await start(t)
+        await client.connect()
+        await redis[fail]()
+        // ioredis 5 never settles a command that is queued when it is disconnected.
+        client.set('key', 'value').catch((error) => app.log.warn(error))
+        expire()
+        await t.resolves(app.close())
+      })
+    }
+
+    await t.test('accepts a client that was never connected', async (t) => {
+      const { app } = await start(t)
+      await t.resolves(app.close())
+    })
+  })
+}
+
+void t.test('the close hook accepts a client that gives up while it waits', options, async (t) => {
+  const redis = await startRedis(t)
+  const client = createClient5({ socket: { ...addressOf(redis), reconnectStrategy: false } })
+  const { app, waiting } = await startWithHook(t, client)
   await client.connect()
-  await app.close()
-  t.equal(client.isOpen, false)
+  await redis.freeze()
+  const closed = app.close()
+  await waiting
+  await redis.kill()
+  await t.resolves(closed)
 })
 
-void t.test('the hook skips a client that was never connected', options, async (t) => {
-  const { app } = await start(t, HOOK)
-  await t.resolves(app.close())
+void t.test('the ACL is sufficient for pub/sub with a database number', options, async (t) => {
+  const { port } = await startRedis(t)
+  const admin = await connectAdmin(t, port)
+  const rules = ['Pub/sub', 'A database number other than 0']
+    .flatMap((feature) => lastCellOf(feature).split(', '))
+    .map((command) => `+${command}`)
+  await admin.ask('ACL', 'SETUSER', 'app', 'on', '>secret', '&websock:*', ...rules)
+  const url = `redis://app:secret@127.0.0.1:${port}/3`
+  for (const client of [createClient({ url }), new Redis(url, { lazyConnect: true })]) {
+    const node = await startEngine(t, redisEngine(client))
+    await node.subscribe('topic')
+    await node.publish('topic', 1)
+    await node.receives(1)
+    t.strictSame([node.turns, node.warnings], [['up'], []])
+  }
 })
 
-void t.test('without its check, the hook makes app.close() reject', options, async (t) => {
-  const { app } = await start(t, HOOK.replace('client.isOpen', 'true'))
-  await t.rejects(app.close(), { message: 'The client is closed' })
-})
+if (LONG) {
+  void t.test('the Sentinel settings skip an unresponsive sentinel', options, async (t) => {
+    const redis = await startRedis(t)
+    const first = await startSentinel(t, redis)
+    const sentinels = [first, await startSentinel(t, redis)].map(addressOf)
+    await first.freeze()
+    const nodes = await Promise.all([
+      createSentinel({ name: 'main', sentinelRootNodes: [...sentinels], ...settingsOf('redis') }),
+      new Redis({ name: 'main', sentinels, lazyConnect: true, ...settingsOf('ioredis') })
+    ].map((client) => startEngine(t, redisEngine(client))))
+    for (const node of nodes) await t.resolves(node.publish('topic', 1))
+  })
+}
 
-void t.test('a client of ioredis stays connected until it is disconnected', options, async (t) => {
-  const client = new Redis((await startRedis(t)).port, '127.0.0.1')
-  t.teardown(() => client.disconnect())
-  const { app } = await startServer(t, () => {}, { websock: { engine: redisEngine(client) } })
-  await until(() => client.status === 'ready')
-  await app.close()
-  t.equal(await client.ping(), 'PONG')
-  client.disconnect()
-  await until(() => client.status === 'end')
-})
+function startWithHook (t: Test, client: object) {
+  const block = findCodeBlock(PAGE, 'status' in client ? 'new Redis()' : 'createClient()')
+  return startWithCloseHook(t, block.replace(/^const client = .*/m, ''), { client })
+}
 
-async function start (t: Test, hook: string) {
-  const client = createClient({ url: `redis://127.0.0.1:${(await startRedis(t)).port}` })
-  const { app } = await startServer(t, (app) => {
-    return runCode(hook, { app, createClient: () => client })
-  }, { websock: { engine: redisEngine(client) } })
-  t.equal(await app.websock.engineReady(), true)
-  return { app, client }
+function settingsOf (library: string): object {
+  return runInThisContext(`({ ${lastCellOf(`\`${library}\``).replaceAll('`', '')} })`)
+}
+
+function lastCellOf (firstCell: string): string {
+  const row = readPage(PAGE).split('\n').find((line) => line.startsWith(`| ${firstCell} |`))
+  if (row === undefined) throw new Error(`${PAGE} has no row for ${firstCell}`)
+  return row.split('|').at(-2)!.trim()
 }
