@@ -10,6 +10,7 @@ const SLOW_KEPT_TOPICS = { releases: ['0.7.0'], reason: '250 delayed writes race
 const FALLBACK = { releases: ['0.7.0'], reason: 'it races a connect timeout of 500 ms' }
 const UP_TO_1_0_0 = ['0.5.0', '0.6.0', '0.7.0', '1.0.0']
 const REPLACE = { releases: UP_TO_1_0_0, reason: 'its response races a limit of 4 s' }
+const LOOP = { releases: ['1.0.5'], reason: '10,000 failed calls race a limit of 5 s' }
 const WORKER = {
   releases: [...UP_TO_1_0_0, '1.0.1'],
   reason: 'flushing 3,000 publications races a limit of 5 s'
@@ -46,6 +47,10 @@ module.exports = {
       releases: ['0.2.0', '0.3.0'],
       reason: 'it finds timers of the server by the folders of the source'
     }
+  },
+  'test/connection/loops.test.ts': {
+    'a loop over ws.ask yields while closing, and afterwards': LOOP,
+    'a loop over the ref of a connection that is gone yields': LOOP
   },
   'test/connection/replace.test.ts': {
     'replace closes a connection on an older node and resolves with false': REPLACE,
