@@ -4,6 +4,7 @@ import t, { type Test } from 'tap'
 import { postgresSchema } from '../../src/engines/postgres-engine.ts'
 import { typed, type KeptTopic } from '../../src/index.ts'
 import { readPage } from '../docs/pages.ts'
+import { runBlock } from '../docs/run-block.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { connect } from '../helpers/client.ts'
 import { startPostgresRooms } from '../helpers/postgres-rooms.ts'
@@ -14,6 +15,7 @@ type SetStatus<Database> = (db: Database, id: number, status: string) => Promise
 const withPg = require('../../example/dist/recipes/postgres-orders.js') as {
   orders: KeptTopic<object>, setStatus: SetStatus<Pool>
 }
+const { encodeBroadcast } = require('fastify-websock/postgres')
 const withKysely = require('../../example/dist/recipes/postgres-kysely.js') as {
   setStatus: SetStatus<Kysely<unknown>>
 }
@@ -31,9 +33,9 @@ void t.test('the code of the PostgreSQL guide', { skip: skipWithout('postgres') 
     return pool
   }
 
-  /** Checks that a follower receives an update that commits, and none that fails at its commit. */
+  /** Checks that a follower receives only an update that has matched a row and has committed. */
   async function checkUpdates (
-    t: Test, enginePool: Pool, setStatus: (status: string) => Promise<unknown>
+    t: Test, enginePool: Pool, setStatus: (id: number, status: string) => Promise<unknown>
   ): Promise<void> {
     const node = await startPostgresRooms(t, enginePool, {}, (app) => {
       app.get('/orders', {
@@ -43,20 +45,30 @@ void t.test('the code of the PostgreSQL guide', { skip: skipWithout('postgres') 
     })
     const client = await connect(t, node.url('/orders'))
     await client.next()
-    await t.rejects(setStatus('invalid'), /duplicate key/)
-    await setStatus('paid')
+    await t.rejects(setStatus(1, 'invalid'), /duplicate key/)
+    await setStatus(404, 'paid')
+    await setStatus(1, 'paid')
     t.hasStrict(await client.nextJson(), { event: 'order', id: 1, status: 'paid' })
   }
 
   await t.test('broadcasts in a transaction of pg', async (t) => {
     const pool = await createOrders(t)
-    await checkUpdates(t, pool, (status) => withPg.setStatus(pool, 1, status))
+    await checkUpdates(t, pool, (id, status) => withPg.setStatus(pool, id, status))
+  })
+
+  await t.test('broadcasts in the transaction that the page shows', async (t) => {
+    const pool = await createOrders(t)
+    await checkUpdates(t, pool, async (id, status) => {
+      const client = await pool.connect()
+      const scope = { client, id, status, encodeBroadcast, orders: withPg.orders }
+      await runBlock('deployment/postgresql', 'ROLLBACK', scope).finally(() => client.release())
+    })
   })
 
   await t.test('broadcasts in a transaction of Kysely', async (t) => {
     const pool = await createOrders(t)
     const db = new Kysely({ dialect: new PostgresDialect({ pool }) })
-    await checkUpdates(t, pool, (status) => withKysely.setStatus(db, 1, status))
+    await checkUpdates(t, pool, (id, status) => withKysely.setStatus(db, id, status))
   })
 
   await t.test('broadcasts from a trigger, with only the documented grants', async (t) => {
@@ -69,8 +81,8 @@ void t.test('the code of the PostgreSQL guide', { skip: skipWithout('postgres') 
     const poolOf = (user: string): Pool =>
       createPool(t, server.port, { database: owner.options.database, user })
     const writer = poolOf('app_writer')
-    await checkUpdates(t, poolOf('app_engine'), (status) =>
-      writer.query('UPDATE orders SET status = $1 WHERE id = 1', [status]))
+    await checkUpdates(t, poolOf('app_engine'), (id, status) =>
+      writer.query('UPDATE orders SET status = $1 WHERE id = $2', [status, id]))
   })
 })
 
