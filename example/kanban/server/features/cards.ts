@@ -54,8 +54,8 @@ export const cards = {
     description: 'Deletes a card and its comments.',
     input: OnCard,
     async handler ({ boardId, cardId }, { state, server }) {
-      await server.store.deleteCard({ boardId, cardId }, state.user)
-      server.websock.broadcast(changesOf(boardId), { type: 'cardDeleted', cardId })
+      const revision = await server.store.deleteCard({ boardId, cardId }, state.user)
+      server.websock.broadcast(changesOf(boardId), { type: 'cardDeleted', cardId, revision })
       await refetchCounts(server, boardId)
       await server.websock.endJoins(commentsOf(cardId))
     }

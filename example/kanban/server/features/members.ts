@@ -12,8 +12,9 @@ export const members = {
     description: 'Adds a member to a board, or changes their role.',
     input: OnBoard.extend(Member.shape),
     async handler ({ boardId, user, role }, { server }) {
-      await server.store.saveMember(boardId, { user, role })
-      server.websock.broadcast(changesOf(boardId), { type: 'memberSaved', member: { user, role } })
+      const member = { user, role }
+      const revision = await server.store.saveMember(boardId, member)
+      server.websock.broadcast(changesOf(boardId), { type: 'memberSaved', member, revision })
       refetchBoards(server, user)
 
       const lostRoles = ROLES.filter((needed) => !allows(role, needed))
@@ -27,8 +28,8 @@ export const members = {
     description: 'Removes a member from a board.',
     input: OnBoard.extend({ user: UserId }),
     async handler ({ boardId, user }, { server }) {
-      await server.store.removeMember(boardId, user)
-      server.websock.broadcast(changesOf(boardId), { type: 'memberRemoved', user })
+      const revision = await server.store.removeMember(boardId, user)
+      server.websock.broadcast(changesOf(boardId), { type: 'memberRemoved', user, revision })
       refetchBoards(server, user)
 
       const topics = ROLES.map((role) => accessOf(boardId, user, role))

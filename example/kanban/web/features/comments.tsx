@@ -7,7 +7,7 @@ import { useSession } from '../session.ts'
 import { Avatar } from '../ui/avatar.tsx'
 import { describeError, ErrorNotice, fieldErrorsOf } from '../ui/errors.tsx'
 import { Field } from '../ui/field.tsx'
-import { upsert } from './board-changes.ts'
+import { upsertInOrder } from './board-changes.ts'
 
 const TIME_FORMAT = new Intl.DateTimeFormat('en', { dateStyle: 'medium', timeStyle: 'short' })
 
@@ -19,7 +19,7 @@ interface CardAddress {
 export function Comments ({ boardId, cardId }: CardAddress) {
   const { api } = useSession()
   const { value: comments, status, error } = useJoin(api.comments.watch, { boardId, cardId }, {
-    onMessage: (all, comment) => upsert(all, comment, 'id')
+    onMessage: (all, comment) => upsertInOrder(all, comment)
   })
 
   return (

@@ -16,7 +16,7 @@ interface MembersDialogProps {
 
 export function MembersDialog ({ board, canManage, onClose }: MembersDialogProps) {
   // An admin also sees the users who can be added.
-  const users = canManage ? USER_IDS : board.members.map(({ user }) => user)
+  const users = canManage ? USER_IDS : board.members.map(({ user }) => user).toSorted()
   return (
     <Dialog title='Members' onClose={onClose}>
       <ul className='members'>
