@@ -1,3 +1,4 @@
+import { MemoryNetwork } from 'fastify-websock/testing/engines'
 import t from 'tap'
 import type { Lease } from '../server/store/records.ts'
 import { MAX_CARDS_PER_BOARD } from '../shared/limits.ts'
@@ -63,6 +64,17 @@ void t.test('rejects a move into a full column, with its limit', async (t) => {
     code: 'COLUMN_FULL',
     data: { column: 'doing', limit: 3 }
   })
+})
+
+void t.test('a deletion succeeds while the broker is unavailable', async (t) => {
+  const network = new MemoryNetwork()
+  const { server, store, bob } = await setUp(t, { engine: network.createEngine() })
+  await server.ready()
+  await server.websock.engineReady()
+  network.goDown()
+
+  await t.resolves(bob.cards.delete(CARD))
+  await t.rejects(store.loadCard(CARD), { code: 'CARD_NOT_FOUND' })
 })
 
 void t.test('a full board accepts a card again when one is deleted', async (t) => {

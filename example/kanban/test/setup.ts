@@ -1,6 +1,6 @@
 import Fastify from 'fastify'
 import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
-import websock, { createCaller } from 'fastify-websock'
+import websock, { createCaller, type WebsockOptions } from 'fastify-websock'
 import type { Test } from 'tap'
 import { procedures } from '../server/route.ts'
 import type { CardFields } from '../server/types.ts'
@@ -20,16 +20,17 @@ export const FIELDS: CardFields = {
 }
 
 /** Returns a new store, and a caller for each user. No socket and no login is involved. */
-export async function setUp (t: Test) {
+export async function setUp (t: Test, options: WebsockOptions = {}) {
   const server = Fastify()
   t.teardown(() => server.close())
   server.setValidatorCompiler(validatorCompiler)
   server.setSerializerCompiler(serializerCompiler)
   server.decorate('store', new Store())
-  await server.register(websock)
+  await server.register(websock, options)
 
   const callerOf = (user: UserId) => createCaller(procedures, { server, state: { user } })
   return {
+    server,
     store: server.store,
     ann: callerOf('ann'),
     bob: callerOf('bob'),

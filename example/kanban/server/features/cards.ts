@@ -57,7 +57,8 @@ export const cards = {
       const revision = await server.store.deleteCard({ boardId, cardId }, state.user)
       server.websock.broadcast(changesOf(boardId), { type: 'cardDeleted', cardId, revision })
       await refetchCounts(server, boardId)
-      await server.websock.endJoins(commentsOf(cardId))
+      // Not awaited, because a broker outage must not fail a deletion that has succeeded.
+      void server.websock.endJoins(commentsOf(cardId))
     }
   })
 }
