@@ -12,8 +12,8 @@ import { apiOf, createNetwork, openClient } from './helpers.ts'
 // The kanban imports the built package, so this file does too.
 export const library = require('../..') as typeof Library
 
-const ROUNDS = 25
-const STEPS_PER_ROUND = 12
+const ROUNDS = 12
+const WRITERS_PER_NODE = 4
 
 type JoinRoom = (procedure: any, input: any, options: any) => unknown
 
@@ -39,50 +39,47 @@ export async function findWrongScreen (t: Teardown, app: SharedApp): Promise<obj
   const random = randomFrom(FUZZ_SEED)
   const releases = delayResults(app)
   const urls = await startNodes(t, app)
-  const idleWriters = [...urls, ...urls].map((url) => apiOf(openClient(t, url)))
+  const writers = urls.flatMap((url) => {
+    return Array.from({ length: WRITERS_PER_NODE }, () => apiOf(openClient(t, url)))
+  })
   const pendingWrites: Array<() => Promise<void>> = []
   const steadyPages = await Promise.all(urls.map((url) => openPage(t, url, app)))
-  let visitor = await openPage(t, pick(random, urls), app)
+  const reconnecting = await openPage(t, pick(random, urls), app)
 
-  async function commitWrite (): Promise<void> {
-    const [api] = idleWriters.splice(random(idleWriters.length), 1)
-    if (api === undefined) return
+  async function commitWrite (api: unknown): Promise<void> {
     const reply = app.write(api, random)
     await Promise.race([reply, until(() => releases.length > 0)])
     const release = releases.pop()!
     pendingWrites.push(async () => {
       release()
       await reply
-      idleWriters.push(api)
     })
   }
 
-  async function broadcastWrite (): Promise<void> {
-    const [finish] = pendingWrites.splice(random(pendingWrites.length), 1)
-    await finish?.()
-    // The in-memory broker needs only turns of the event loop to reach the other node.
-    await turns()
+  async function broadcastInRandomOrder (count: number): Promise<void> {
+    for (let done = 0; done < count; done++) {
+      const [finish] = pendingWrites.splice(random(pendingWrites.length), 1)
+      await finish!()
+      // The in-memory broker needs only turns of the event loop to reach the other node.
+      await turns()
+    }
   }
 
-  async function replaceVisitor (): Promise<void> {
-    visitor.close()
-    visitor = await openPage(t, pick(random, urls), app)
-  }
-
-  const reconnectVisitor = (): Promise<void> => visitor.reconnect()
-  const steps = [
-    commitWrite, commitWrite, commitWrite, commitWrite, broadcastWrite,
-    replaceVisitor, reconnectVisitor
-  ]
   for (let round = 0; round < ROUNDS; round++) {
-    for (let step = 0; step < STEPS_PER_ROUND; step++) await pick(random, steps)()
-    while (pendingWrites.length > 0) await broadcastWrite()
+    for (const api of writers) await commitWrite(api)
+    // These two pages get a snapshot that is newer than the remaining broadcasts.
+    await broadcastInRandomOrder(random(pendingWrites.length))
+    const visitor = await openPage(t, pick(random, urls), app)
+    await broadcastInRandomOrder(random(pendingWrites.length))
+    await reconnecting.reconnect()
+    await broadcastInRandomOrder(pendingWrites.length)
 
     const stored = await app.load()
-    for (const page of [...steadyPages, visitor]) {
+    for (const page of [...steadyPages, visitor, reconnecting]) {
       const shown = await page.read()
       if (!isDeepStrictEqual(shown, stored)) return { seed: FUZZ_SEED, round, shown, stored }
     }
+    visitor.close()
   }
   return undefined
 }
