@@ -10,10 +10,12 @@ import { startUntyped, type UntypedRoute } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
 import { PATIENT } from './shutdown-helpers.ts'
 
+/** A loop over a ref yields last: after 10,000 failures and one more time slice. */
+const MAX_STEPS = 200_000
+
 /** Repeats a step until `isDone`. Gives up and returns false instead of freezing the test. */
 async function loopUntil (isDone: () => boolean, step: () => Promise<unknown>): Promise<boolean> {
-  const deadline = process.uptime() + 5
-  while (!isDone() && process.uptime() < deadline) await Promise.allSettled([step()])
+  for (let steps = 0; !isDone() && steps < MAX_STEPS; steps++) await Promise.allSettled([step()])
   return isDone()
 }
 
@@ -77,6 +79,18 @@ void t.test('a call that awaits drained ends when its client drops', async (t) =
   await client.send(text('{"$call":"download","ref":1}'))
   await until(() => hasEnded !== undefined)
   t.ok(hasEnded)
+})
+
+void t.test('a loop with expensive steps is aborted soon after a failed write', async (t) => {
+  const { ws, socket } = await start(t)
+  failWrites(socket)
+  let wastedSteps = 0
+  await loopUntil(() => ws.signal.aborted || wastedSteps === 100, async () => {
+    ws.send('sample'.repeat(100_000))
+    if (!await ws.drained()) wastedSteps++
+    await work(6)
+  })
+  t.ok(wastedSteps > 0 && wastedSteps < 32, `${wastedSteps} steps follow the failure`)
 })
 
 const history = topic('history', { keep: { messages: 10, ms: 60_000 } })
@@ -150,11 +164,16 @@ void t.test('a failed ask schedules nothing that keeps the process alive', async
 void t.test('a join\'s signal is aborted before its methods settle immediately', async (t) => {
   let call: any
   const room = createProcedure().join({ message: {}, handler (_input, given) { call = given } })
-  const { client } = await start(t, { procedures: { room } })
+  const { client, ws } = await start(t, { procedures: { room } })
   await client.send(text('{"$call":"room","ref":1,"kind":"join"}'))
-  await client.send(closeFrame(1000))
-  await Promise.all([call.subscribe('news'), call.revokeOn('ban'), call.follow(history)])
-  t.ok(call.signal.aborted)
+  const events: string[] = []
+  call.signal.addEventListener('abort', () => events.push('aborted'))
+  const turned = nextTurn().then(() => events.push('next turn'))
+  // Nothing is awaited between closing and the calls, so a late abort would follow their results.
+  ws.close()
+  const results = [call.subscribe('news'), call.revokeOn('ban'), call.follow(history)]
+  await Promise.all([turned, ...results.map((result) => result.then(() => events.push('settled')))])
+  t.strictSame(events, ['aborted', 'settled', 'settled', 'settled', 'next turn'])
 })
 
 void t.test('the last messages of a client can each await drained without a turn', async (t) => {
