@@ -213,6 +213,24 @@ void t.test('closing counts each message of the batches that wait', async (t) =>
   t.equal((await closingEntry(logs))['messagesUnhandled'], 399)
 })
 
+void t.test('after a million lost messages, closing counts a batch as one', async (t) => {
+  const slow = gate()
+  const decodeAll = t.captureFn((letters: string) => letters.split(''))
+  const { client, logs } = await start(t, {
+    async init (_args, ws) {
+      await slow.opened
+      ws.close()
+    },
+    handleIn () {}
+  }, { codec: { ...jsonLines, decodeAll }, maxMailboxLength: 1 })
+  await client.send(...Array(103).fill(compressed('a'.repeat(10_000))))
+  slow.open()
+  await until(() => client.closeCode !== undefined)
+  client.socket.end(closeFrame())
+  t.equal((await closingEntry(logs))['messagesUnhandled'], 1_000_003)
+  t.equal(decodeAll.calls.length, 100, 'the last three batches are not decoded')
+})
+
 // ── CPU time
 
 for (const kind of ['sync', 'async']) {
@@ -243,6 +261,17 @@ for (const kind of ['sync', 'async']) {
     t.ok(Math.max(...perTurn) <= 4 * PER_READ, `MiB in each turn: ${perTurn}`)
   })
 }
+
+void t.test('a tiny message counts as 1 KiB of the 64 MiB of a turn', async (t) => {
+  // Large messages use up most of the turn, which is much faster than 65,536 tiny ones.
+  const first63Mib = Array(63).fill(compressed(Buffer.alloc(MIB)))
+  for (const [count, isPaused] of [[1023, false], [1024, true]] as const) {
+    const { client } = await start(t, { handleIn () {} }, { maxMailboxLength: 10_000 })
+    client.write(Buffer.concat([...first63Mib, ...Array(count).fill(compressed('a'))]))
+    t.equal(client.isPausedByServer, isPaused, `after ${count} tiny messages`)
+    await until(() => !client.isPausedByServer)
+  }
+})
 
 void t.test('a turn that is used up does not end a pause of the handler', async (t) => {
   let handled = 0
