@@ -3,8 +3,8 @@ import type { Test } from 'tap'
 import { pass } from '../connection/shutdown-helpers.ts'
 import { refused, type Client } from '../helpers/client.ts'
 import { turns, until } from '../helpers/until.ts'
-import { test } from '../pubsub/frozen-clock.ts'
-import { startPlugin } from './helpers.ts'
+import { buildPluginApp } from './helpers.ts'
+import { testOnBothSockets as test, type Listen } from './sockets.ts'
 import { connectAsAnn, FLOOD_BYTES, isAuthorized, untilStalled } from './stalled-client.ts'
 
 const LARGE_TOKEN = 'x'.repeat(256 * 1024)
@@ -30,7 +30,7 @@ const MODELS: Record<string, (signal: AbortSignal) => AsyncIterable<string>> = {
 const HANGING = Object.keys(MODELS).filter((name) => name.includes('abort'))
 
 /** Sends a prompt with the id 1, and waits for its first token. */
-async function start (t: Test, text: string) {
+async function start (t: Test, listen: Listen, text: string) {
   const model = { running: 0 }
   async function * generate (prompt: string, signal: AbortSignal) {
     model.running++
@@ -41,17 +41,18 @@ async function start (t: Test, text: string) {
       model.running--
     }
   }
-  const server =
-    await startPlugin(t, 'recipes/cancellable-task', { options: { isAuthorized, generate } })
+  const { app, logs } =
+    await buildPluginApp(t, 'recipes/cancellable-task', { options: { isAuthorized, generate } })
+  const server = await listen(app)
   const client = await connectAsAnn(t, server.url('/ws/agent'))
   client.send({ type: 'prompt', id: 1, text })
   if (text === 'floods') {
     client.socket.pause()
-    await untilStalled(server)
+    await untilStalled(app, () => model.running === 1)
   } else {
     t.strictSame(await client.nextJson(), { type: 'token', id: 1, text: 'first' })
   }
-  return { ...server, client, model }
+  return { ...server, logs, client, model }
 }
 
 const typesOf = ({ received }: Client) => received.map((text) => JSON.parse(String(text)).type)
@@ -63,29 +64,29 @@ async function assertAnswers (t: Test, client: Client): Promise<void> {
   t.strictSame(await client.nextJson(), { type: 'done', id: 2 })
 }
 
-test('rejects a stranger', async (t) => {
-  const { url } = await start(t, 'ends')
+test('rejects a stranger', async (t, listen) => {
+  const { url } = await start(t, listen, 'ends')
   t.equal((await refused(url('/ws/agent'))).status, 401)
 })
 
-test('a failure is logged and reported, and the connection stays open', async (t) => {
-  const { client, logs } = await start(t, 'fails')
+test('a failure is logged and reported, and the connection stays open', async (t, listen) => {
+  const { client, logs } = await start(t, listen, 'fails')
   t.strictSame(await client.nextJson(), { type: 'failed', id: 1 })
   t.strictSame(logs.map(({ err }) => err?.message), ['overloaded'])
   await assertAnswers(t, client)
 })
 
 for (const name of HANGING) {
-  test(`nothing follows the cancellation of a model that ${name}`, async (t) => {
-    const { client, model, logs } = await start(t, name)
+  test(`nothing follows the cancellation of a model that ${name}`, async (t, listen) => {
+    const { client, model, logs } = await start(t, listen, name)
     t.strictSame(await client.askJson(CANCEL), CANCELLED)
     await until(() => model.running === 0)
     await assertAnswers(t, client)
     t.strictSame(logs, [])
   })
 
-  test(`app.close() sends only 1012 for a model that ${name}`, async (t, clock) => {
-    const { app, client, model, logs } = await start(t, name)
+  test(`app.close() sends only 1012 for a model that ${name}`, async (t, listen, clock) => {
+    const { app, client, model, logs } = await start(t, listen, name)
     const closed = app.close()
     await pass(clock, 1100)
     t.equal((await client.closed).code, 1012)
@@ -94,21 +95,21 @@ for (const name of HANGING) {
   })
 }
 
-test('a new prompt cancels the running one', async (t) => {
-  const { client, model } = await start(t, 'yields after the abort')
+test('a new prompt cancels the running one', async (t, listen) => {
+  const { client, model } = await start(t, listen, 'yields after the abort')
   await assertAnswers(t, client)
   await until(() => model.running === 0)
 })
 
-test('a client that stalls gets the whole response', async (t) => {
-  const { client } = await start(t, 'floods')
+test('a client that stalls gets the whole response', async (t, listen) => {
+  const { client } = await start(t, listen, 'floods')
   client.socket.resume()
   await until(() => client.received.length === FLOOD_TOKENS + 2)
   t.equal(typesOf(client).at(-1), 'done')
 })
 
-test('a client that stalls can cancel', async (t) => {
-  const { app, client, model } = await start(t, 'floods')
+test('a client that stalls can cancel', async (t, listen) => {
+  const { app, client, model } = await start(t, listen, 'floods')
   client.send(CANCEL)
   await until(() => app.websock.stats().routes['/ws/agent']?.messagesReceived === 2)
   await turns()
@@ -121,8 +122,8 @@ test('a client that stalls can cancel', async (t) => {
 })
 
 for (const name of ['floods', 'throws at the abort']) {
-  test(`a disconnect stops a model that ${name}`, async (t) => {
-    const { client, model, logs } = await start(t, name)
+  test(`a disconnect stops a model that ${name}`, async (t, listen) => {
+    const { client, model, logs } = await start(t, listen, name)
     client.socket.terminate()
     await until(() => model.running === 0)
     await turns()

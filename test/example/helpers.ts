@@ -26,15 +26,23 @@ export interface PluginSetup {
  * file. It loads the compiled example, because that imports the built package and not src/.
  */
 export async function startPlugin (
-  t: Teardown, file: string, { options = {}, websock = {}, prepare }: PluginSetup = {}
+  t: Teardown, file: string, setup: PluginSetup = {}
 ): Promise<TestServer> {
+  const { app, logs } = await buildPluginApp(t, file, setup)
+  const server = await listen(app)
+  await app.websock.engineReady()
+  return { logs, ...server }
+}
+
+/** Like `startPlugin`, but the app does not listen yet. */
+export async function buildPluginApp (
+  t: Teardown, file: string, { options = {}, websock = {}, prepare }: PluginSetup = {}
+): Promise<Pick<TestServer, 'app' | 'logs'>> {
   const { app, logs } = buildApp(t)
   await prepare?.(app)
   await app.register(require('fastify-websock') as FastifyPluginAsync<WebsockOptions>, websock)
   await app.register(loadPlugin(file), options)
-  const server = await listen(app)
-  await app.websock.engineReady()
-  return { logs, ...server }
+  return { app, logs }
 }
 
 export function loadPlugin (file: string): FastifyPluginAsync<Record<string, any>> {

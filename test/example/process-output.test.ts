@@ -3,43 +3,48 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { Test } from 'tap'
 import { pass } from '../connection/shutdown-helpers.ts'
 import { refused, type Client } from '../helpers/client.ts'
-import { connectRaw, frame, handshake, wireUntilClose } from '../helpers/raw.ts'
+import { frame, handshake, wireUntilClose } from '../helpers/raw.ts'
 import { until } from '../helpers/until.ts'
-import { test } from '../pubsub/frozen-clock.ts'
-import { startPlugin } from './helpers.ts'
+import { buildPluginApp } from './helpers.ts'
+import { connectRawTo, testOnBothSockets as test, type Listen } from './sockets.ts'
 import { connectAsAnn, FLOOD_BYTES, isAuthorized, untilStalled } from './stalled-client.ts'
+
+type Output = 'stdout' | 'stderr'
 
 const ECHO = 'process.stdin.pipe(process.stdout)'
 /** Prints its pid, and neither reads its input nor ends. */
 const IDLE = 'console.log(String(process.pid)); setInterval(() => {}, 1000)'
 
 /** Prints its pid, and floods the stream after its first input. */
-const floodOf = (stream: string): string => `console.log(String(process.pid))
+const floodOf = (stream: Output): string => `console.log(String(process.pid))
   process.stdin.once('data', () => {
     process.${stream}.write(Buffer.alloc(${FLOOD_BYTES}))
     process.stdin.destroy()
   })`
 
 /** Serves a script of Node. */
-async function start (t: Test, script: string, command = process.execPath) {
+async function start (t: Test, listen: Listen, script: string, command = process.execPath) {
   const options = { isAuthorized, command, args: ['-e', script] }
-  const server = await startPlugin(t, 'recipes/process-output', { options })
-  return { ...server, open: () => connectAsAnn(t, server.url('/ws/process')) }
+  const { app, logs } = await buildPluginApp(t, 'recipes/process-output', { options })
+  const server = await listen(app)
+  return { ...server, logs, open: () => connectAsAnn(t, server.url('/ws/process')) }
 }
 
 /** For a script that prints its pid. */
-async function startRunning (t: Test, script: string) {
-  const server = await start(t, script)
+async function startRunning (t: Test, listen: Listen, script: string) {
+  const server = await start(t, listen, script)
   const client = await server.open()
   const pid = Number(String(await client.next()))
-  return { ...server, client, untilKilled: () => until(() => !isRunning(pid)) }
+  return { ...server, client, pid, untilKilled: () => until(() => !isRunning(pid)) }
 }
 
-async function startWithStalledClient (t: Test, stream = 'stdout') {
-  const running = await startRunning(t, floodOf(stream))
+async function startWithStalledClient (t: Test, listen: Listen, stream: Output = 'stdout') {
+  const children = watchChildren(t)
+  const running = await startRunning(t, listen, floodOf(stream))
   running.client.socket.pause()
   running.client.send('go')
-  await untilStalled(running)
+  const output = children.find(({ pid }) => pid === running.pid)![stream]!
+  await untilStalled(running.app, () => output.readableLength > 0)
   return running
 }
 
@@ -65,42 +70,44 @@ function watchChildren (t: Test): ChildProcess[] {
 
 const outputOf = ({ received }: Client): string => Buffer.concat(received as Buffer[]).toString()
 
-test('rejects a stranger', async (t) => {
-  const { url } = await start(t, ECHO)
+test('rejects a stranger', async (t, listen) => {
+  const { url } = await start(t, listen, ECHO)
   t.equal((await refused(url('/ws/process'))).status, 401)
 })
 
-test('writes early messages to the process in order', async (t) => {
-  const client = await (await start(t, ECHO)).open()
+test('writes early messages to the process in order', async (t, listen) => {
+  const client = await (await start(t, listen, ECHO)).open()
   client.send('one ')
   client.send(Buffer.from('two'))
   await until(() => outputOf(client).length === 7)
   t.equal(outputOf(client), 'one two')
 })
 
-test('the process does not inherit the environment', async (t) => {
+test('the process does not inherit the environment', async (t, listen) => {
   process.env['RECIPE_SECRET'] = 'secret'
   t.teardown(() => { delete process.env['RECIPE_SECRET'] })
-  const client = await (await start(t, 'console.log(typeof process.env.RECIPE_SECRET)')).open()
+  const client =
+    await (await start(t, listen, 'console.log(typeof process.env.RECIPE_SECRET)')).open()
   t.strictSame(await client.closed, { code: 1000, reason: 'exit 0' })
   t.equal(outputOf(client), 'undefined\n')
 })
 
-test('a process that fails gives its output, and then 4000', async (t) => {
-  const client = await (await start(t, 'console.error("failed"); process.exitCode = 3')).open()
+test('a process that fails gives its output, and then 4000', async (t, listen) => {
+  const client =
+    await (await start(t, listen, 'console.error("failed"); process.exitCode = 3')).open()
   t.strictSame(await client.closed, { code: 4000, reason: 'exit 3' })
   t.equal(outputOf(client), 'failed\n')
 })
 
-test('a missing command gives 1011, and one log entry', async (t) => {
-  const { open, logs } = await start(t, '', `${process.execPath}-missing`)
+test('a missing command gives 1011, and one log entry', async (t, listen) => {
+  const { open, logs } = await start(t, listen, '', `${process.execPath}-missing`)
   t.equal((await (await open()).closed).code, 1011)
   t.strictSame(logs.map(({ err }) => err?.code), ['ENOENT'])
 })
 
-test('discards messages once the process has closed its input', async (t) => {
+test('discards messages once the process has closed its input', async (t, listen) => {
   const { client, untilKilled, logs } =
-    await startRunning(t, `require('node:fs').closeSync(0); ${IDLE}`)
+    await startRunning(t, listen, `require('node:fs').closeSync(0); ${IDLE}`)
   client.send('one')
   client.send('two')
   client.close(1000)
@@ -108,9 +115,9 @@ test('discards messages once the process has closed its input', async (t) => {
   t.strictSame(logs, [])
 })
 
-for (const stream of ['stdout', 'stderr']) {
-  test(`a client that stalls gets the whole ${stream}`, async (t) => {
-    const { client, logs } = await startWithStalledClient(t, stream)
+for (const stream of ['stdout', 'stderr'] as const) {
+  test(`a client that stalls gets the whole ${stream}`, async (t, listen) => {
+    const { client, logs } = await startWithStalledClient(t, listen, stream)
     client.socket.resume()
     t.equal((await client.closed).code, 1000)
     t.equal(Buffer.concat(client.received.slice(1) as Buffer[]).length, FLOOD_BYTES)
@@ -118,33 +125,33 @@ for (const stream of ['stdout', 'stderr']) {
   })
 }
 
-test('a stalled client that drops kills the process', async (t) => {
-  const { client, untilKilled, logs } = await startWithStalledClient(t)
+test('a stalled client that drops kills the process', async (t, listen) => {
+  const { client, untilKilled, logs } = await startWithStalledClient(t, listen)
   client.socket.terminate()
   await untilKilled()
   t.strictSame(logs, [])
 })
 
-test('a client that leaves kills a process that does not read its input', async (t) => {
-  const { client, untilKilled, logs } = await startRunning(t, IDLE)
+test('a client that leaves kills a process that does not read its input', async (t, listen) => {
+  const { client, untilKilled, logs } = await startRunning(t, listen, IDLE)
   client.send(Buffer.alloc(900_000))
   client.close(1000)
   await untilKilled()
   t.strictSame(logs, [])
 })
 
-test('a client that leaves immediately kills the process', async (t) => {
+test('a client that leaves immediately kills the process', async (t, listen) => {
   const children = watchChildren(t)
-  const { open, logs } = await start(t, IDLE)
+  const { open, logs } = await start(t, listen, IDLE)
   const client = await open()
   client.socket.terminate()
   await until(() => children.some(({ signalCode }) => signalCode === 'SIGKILL'))
   t.strictSame(logs, [])
 })
 
-test('closes the pipes that a child of the killed process keeps open', async (t) => {
+test('closes the pipes that a child of the killed process keeps open', async (t, listen) => {
   const children = watchChildren(t)
-  const { open, logs } = await start(t, `require('node:child_process')
+  const { open, logs } = await start(t, listen, `require('node:child_process')
     .spawn(process.execPath, ['-e', ${JSON.stringify(IDLE)}], { stdio: 'inherit' })`)
   const client = await open()
   const grandchild = Number(String(await client.next()))
@@ -156,8 +163,8 @@ test('closes the pipes that a child of the killed process keeps open', async (t)
   t.strictSame(logs, [])
 })
 
-test('app.close() kills the process of a stalled client after one second', async (t, clock) => {
-  const { app, client, untilKilled, logs } = await startWithStalledClient(t)
+test('app.close() kills the process of a stalled client after 1 s', async (t, listen, clock) => {
+  const { app, client, untilKilled, logs } = await startWithStalledClient(t, listen)
   const closed = app.close()
   await pass(clock, 1100)
   await untilKilled()
@@ -167,11 +174,11 @@ test('app.close() kills the process of a stalled client after one second', async
   t.strictSame(logs, [])
 })
 
-test('kills the process if the server closes the connection while it starts', async (t) => {
+test('kills a starting process if the server closes the connection', async (t, listen) => {
   const children = watchChildren(t)
-  const { port } = await start(t, IDLE)
+  const { app } = await start(t, listen, IDLE)
   const upgrade = Buffer.from(handshake('/ws/process', { Cookie: 'user=ann' }))
-  const client = await connectRaw(t, port)
+  const client = await connectRawTo(t, app)
   client.write(Buffer.concat([upgrade, frame(1, 'invalid', { masked: false })]))
   t.strictSame(await wireUntilClose(client), ['close 1002'])
   await until(() => children.some(({ signalCode }) => signalCode === 'SIGKILL'))

@@ -6,8 +6,8 @@ import { WebSocketServer, type WebSocket } from 'ws'
 import { pass } from '../connection/shutdown-helpers.ts'
 import { Client, refused } from '../helpers/client.ts'
 import { gate, until } from '../helpers/until.ts'
-import { test } from '../pubsub/frozen-clock.ts'
-import { startPlugin } from './helpers.ts'
+import { buildPluginApp } from './helpers.ts'
+import { testOnBothSockets as test, type Listen } from './sockets.ts'
 import { connectAsAnn, FLOOD_BYTES, isAuthorized, untilStalled } from './stalled-client.ts'
 
 const MESSAGE_BYTES = 512 * 1024
@@ -20,7 +20,7 @@ interface Setup {
   readonly connectTimeoutMs?: number
 }
 
-async function start (t: Test, setup: Setup = {}) {
+async function start (t: Test, listen: Listen, setup: Setup = {}) {
   const { accepts = async () => true, onConnection, connectTimeoutMs = 600_000 } = setup
   const sockets: Duplex[] = []
   const credentials: unknown[] = []
@@ -40,15 +40,17 @@ async function start (t: Test, setup: Setup = {}) {
   })
   await once(upstreamServer, 'listening')
   const upstreamUrl = `ws://127.0.0.1:${(upstreamServer.address() as AddressInfo).port}`
-  const server = await startPlugin(t, 'recipes/relay', {
+  const { app, logs } = await buildPluginApp(t, 'recipes/relay', {
     options: { isAuthorized, upstreamUrl, apiKey: 'key', connectTimeoutMs }
   })
+  const server = await listen(app)
   t.teardown(async () => {
     for (const socket of sockets) socket.destroy()
     await new Promise((resolve) => upstreamServer.close(resolve))
   })
   return {
     ...server,
+    logs,
     sockets,
     credentials,
     open: () => connectAsAnn(t, server.url('/ws/relay')),
@@ -60,8 +62,8 @@ async function start (t: Test, setup: Setup = {}) {
 }
 
 /** Returns both ends of a relay that is ready. */
-async function startConnected (t: Test) {
-  const server = await start(t)
+async function startConnected (t: Test, listen: Listen) {
+  const server = await start(t, listen)
   const client = await server.open()
   client.send('hello')
   const upstream = await server.untilUpstream()
@@ -69,11 +71,11 @@ async function startConnected (t: Test) {
   return { ...server, client, upstream }
 }
 
-async function startWithStalledClient (t: Test) {
-  const relay = await startConnected(t)
+async function startWithStalledClient (t: Test, listen: Listen) {
+  const relay = await startConnected(t, listen)
   relay.client.socket.pause()
   flood(relay.upstream)
-  await untilStalled(relay)
+  await untilStalled(relay.app, () => relay.upstream.socket.bufferedAmount > 0)
   return relay
 }
 
@@ -83,17 +85,17 @@ function flood (sender: Client): void {
 
 const numbersOf = ({ received }: Client) => received.filter(Buffer.isBuffer).map(([n]) => n)
 
-test('rejects a stranger before it connects to the upstream', async (t) => {
-  const { url, open, credentials, untilUpstream } = await start(t)
+test('rejects a stranger before it connects to the upstream', async (t, listen) => {
+  const { url, open, credentials, untilUpstream } = await start(t, listen)
   t.equal((await refused(url('/ws/relay'))).status, 401)
   await open()
   await untilUpstream()
   t.strictSame(credentials, ['Bearer key'])
 })
 
-test('forwards the early messages of both sides, with their frame types', async (t) => {
+test('forwards the early messages of both sides, with their frame types', async (t, listen) => {
   const accepted = gate()
-  const { app, open, untilUpstream } = await start(t, {
+  const { app, open, untilUpstream } = await start(t, listen, {
     accepts: () => accepted.opened.then(() => true),
     onConnection (socket) {
       socket.send('welcome')
@@ -118,8 +120,8 @@ const ENDINGS: Record<string, [end: (socket: WebSocket) => void, code: number, r
 
 for (const [name, [end, code, reason]] of Object.entries(ENDINGS)) {
   for (const [from, to] of [['client', 'upstream'], ['upstream', 'client']] as const) {
-    test(`the ${to} gets ${code} if the ${from} ${name}`, async (t) => {
-      const relay = await startConnected(t)
+    test(`the ${to} gets ${code} if the ${from} ${name}`, async (t, listen) => {
+      const relay = await startConnected(t, listen)
       end(relay[from].socket)
       t.strictSame(await relay[to].closed, { code, reason })
       t.strictSame(relay.logs, [])
@@ -127,30 +129,30 @@ for (const [name, [end, code, reason]] of Object.entries(ENDINGS)) {
   }
 }
 
-test('an upstream that refuses gives 1011, and one log entry', async (t) => {
-  const { open, logs } = await start(t, { accepts: async () => false })
+test('an upstream that refuses gives 1011, and one log entry', async (t, listen) => {
+  const { open, logs } = await start(t, listen, { accepts: async () => false })
   t.equal((await (await open()).closed).code, 1011)
   t.strictSame(logs.map(({ err }) => err?.message), ['Unexpected server response: 401'])
 })
 
-test('an upstream that hangs gives 1011, and one log entry', async (t) => {
+test('an upstream that hangs gives 1011, and one log entry', async (t, listen) => {
   const { open, logs } =
-    await start(t, { accepts: () => new Promise(() => {}), connectTimeoutMs: 50 })
+    await start(t, listen, { accepts: () => new Promise(() => {}), connectTimeoutMs: 50 })
   t.equal((await (await open()).closed).code, 1011)
   t.strictSame(logs.map(({ err }) => err?.message), ['Opening handshake has timed out'])
 })
 
-test('an upstream that breaks the protocol gives 1011, and one log entry', async (t) => {
-  const { client, sockets, logs } = await startConnected(t)
+test('an upstream that breaks the protocol gives 1011, and one log entry', async (t, listen) => {
+  const { client, sockets, logs } = await startConnected(t, listen)
   sockets[0]!.write(Buffer.from([0x83, 0]))
   t.equal((await client.closed).code, 1011)
   t.strictSame(logs.map(({ err }) => err?.code), ['WS_ERR_INVALID_OPCODE'])
 })
 
-test('forwards the messages and the code of a client that leaves while connecting', async (t) => {
+test('forwards everything from a client that leaves while connecting', async (t, listen) => {
   const accepted = gate()
   const { open, untilUpstream, logs } =
-    await start(t, { accepts: () => accepted.opened.then(() => true) })
+    await start(t, listen, { accepts: () => accepted.opened.then(() => true) })
   const client = await open()
   client.send('only')
   client.close(4000, 'bye')
@@ -161,8 +163,8 @@ test('forwards the messages and the code of a client that leaves while connectin
   t.strictSame([upstream.received, logs], [['only'], []])
 })
 
-test('a stalled client pauses the upstream, can still send, and loses nothing', async (t) => {
-  const { client, upstream, logs } = await startWithStalledClient(t)
+test('a stalled client pauses the upstream, can send, and loses nothing', async (t, listen) => {
+  const { client, upstream, logs } = await startWithStalledClient(t, listen)
   t.ok(upstream.socket.bufferedAmount > 0, 'the rest is still at the upstream')
   client.send('cancel')
   t.equal(await upstream.next(), 'cancel')
@@ -172,8 +174,8 @@ test('a stalled client pauses the upstream, can still send, and loses nothing', 
   t.strictSame([numbersOf(client), logs], [FLOOD, []])
 })
 
-test('a stalled upstream pauses the client, and loses nothing', async (t) => {
-  const { app, client, upstream } = await startConnected(t)
+test('a stalled upstream pauses the client, and loses nothing', async (t, listen) => {
+  const { app, client, upstream } = await startConnected(t, listen)
   upstream.socket.pause()
   flood(client)
   await until(() => app.websock.stats().heldReaders.count === 1)
@@ -183,15 +185,15 @@ test('a stalled upstream pauses the client, and loses nothing', async (t) => {
   t.strictSame(numbersOf(upstream), FLOOD)
 })
 
-test('a stalled client that drops closes the upstream', async (t) => {
-  const { client, upstream, logs } = await startWithStalledClient(t)
+test('a stalled client that drops closes the upstream', async (t, listen) => {
+  const { client, upstream, logs } = await startWithStalledClient(t, listen)
   client.socket.terminate()
   t.equal((await upstream.closed).code, 1011)
   t.strictSame(logs, [])
 })
 
-test('app.close() closes both sides after one second', async (t, clock) => {
-  const { app, client, upstream, logs } = await startConnected(t)
+test('app.close() closes both sides after one second', async (t, listen, clock) => {
+  const { app, client, upstream, logs } = await startConnected(t, listen)
   const closed = app.close()
   await pass(clock, 1100)
   t.strictSame([(await client.closed).code, (await upstream.closed).code], [1012, 1001])
@@ -199,8 +201,8 @@ test('app.close() closes both sides after one second', async (t, clock) => {
   t.strictSame(logs, [])
 })
 
-test('forwards what the client sends during a shutdown', async (t, clock) => {
-  const { app, client, upstream, logs } = await startConnected(t)
+test('forwards what the client sends during a shutdown', async (t, listen, clock) => {
+  const { app, client, upstream, logs } = await startConnected(t, listen)
   const closed = app.close()
   await pass(clock, 500)
   client.send('last')
@@ -211,8 +213,8 @@ test('forwards what the client sends during a shutdown', async (t, clock) => {
   t.strictSame(logs, [])
 })
 
-test('with a stalled client, app.close() closes the upstream after 5 s', async (t, clock) => {
-  const { app, client, upstream, logs } = await startWithStalledClient(t)
+test('app.close() closes the upstream of a stalled client in 5 s', async (t, listen, clock) => {
+  const { app, client, upstream, logs } = await startWithStalledClient(t, listen)
   const closed = app.close()
   await pass(clock, 5200)
   t.equal((await upstream.closed).code, 1001)

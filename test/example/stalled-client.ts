@@ -1,7 +1,7 @@
 // Shared by the tests of the recipes that send as fast as their client reads.
 import type { FastifyRequest } from 'fastify'
 import { connect } from '../helpers/client.ts'
-import type { Teardown, TestServer } from '../helpers/server.ts'
+import type { App, Teardown } from '../helpers/server.ts'
 import { turns, until } from '../helpers/until.ts'
 
 /** `ws.drained()` waits above half of `maxBufferedBytes`. */
@@ -16,10 +16,14 @@ export function connectAsAnn (t: Teardown, url: string): ReturnType<typeof conne
   return connect(t, url, { headers: { cookie: 'user=ann' } })
 }
 
-/** Waits until the only route has stopped sending in the middle of a flood. */
-export async function untilStalled ({ app }: TestServer): Promise<void> {
+/**
+ * Waits until the only route has stopped sending, although its source has more data ready. Without
+ * that condition, a slow source would look like a stall.
+ */
+export async function untilStalled (app: App, hasDataReady: () => boolean): Promise<void> {
   const bytesSent = () => Object.values(app.websock.stats().routes)[0]?.bytesSent ?? 0
   await until(async () => {
+    if (!hasDataReady()) return false
     const before = bytesSent()
     for (let n = 0; n < 10; n++) await turns()
     return before > DRAINED_BYTES && bytesSent() === before
