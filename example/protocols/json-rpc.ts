@@ -36,13 +36,15 @@ export const jsonRpc: FastifyPluginAsync = async (app) => {
         // Each request runs as a task, so that a slow one does not delay the others.
         ws.run(async () => {
           const isBatch = Array.isArray(message) && message.length > 0
-          if (!isBatch) {
+          if (isBatch) {
+            const responses = (await Promise.all(message.map((one) => respond(one, ws)))).flat()
+            // An array means several messages, so the batch response is wrapped in another one.
+            if (responses.length > 0) ws.send([responses])
+          } else {
             ws.send(await respond(message, ws))
-            return
           }
-          const responses = (await Promise.all(message.map((one) => respond(one, ws)))).flat()
-          // An array means several messages, so the batch response is wrapped in another one.
-          if (responses.length > 0) ws.send([responses])
+          // Lets other responses queue behind a large one.
+          await ws.drained()
         })
       },
       handleInvalid: ({ error }, _state, ws) => ws.push(failure(null, PARSE_ERROR, error.message))

@@ -20,10 +20,14 @@ export const mqtt: FastifyPluginAsync = async (app) => {
           read: () => ws.resume(),
           write (bytes: Buffer, _encoding, done) {
             ws.send(bytes)
-            void ws.drained().then(() => done())
+            void ws.drained().then(() => {
+              // The connection has closed and all input has been read, so stop the writer.
+              if (stream.readableEnded) stream.destroy()
+              done()
+            })
           }
         })
-        finished(stream, { readable: false }, () => ws.close())
+        finished(stream, { readable: false }, () => ws.close(stream.errored ? 1011 : 1000))
         broker.handle(stream, request.raw)
         return ws.ok(stream)
       },
@@ -34,6 +38,8 @@ export const mqtt: FastifyPluginAsync = async (app) => {
       },
       terminate (_reason, stream) {
         stream.push(null)
+        // Ends a stream that has no input left, even if nothing reads it.
+        stream.read(0)
       }
     }
   })

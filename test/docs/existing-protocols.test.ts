@@ -4,9 +4,11 @@ import { compileFunction } from 'node:vm'
 import { transformSync } from 'esbuild'
 import type { FastifyPluginAsync } from 'fastify'
 import t, { type Test } from 'tap'
+import { findCodeBlock } from '../example/helpers.ts'
 import { connect, type Client } from '../helpers/client.ts'
 import { buildApp, listen, type App } from '../helpers/server.ts'
 import { readPage } from './pages.ts'
+import { startPublishedRoute } from './published-route.ts'
 
 type Open = (...protocols: string[]) => Promise<Client>
 
@@ -80,3 +82,11 @@ for (const [, heading = '', text = ''] of sections) {
     t.strictSame(logs, [])
   })
 }
+
+void t.test('an out-of-order response queues behind a large one', async (t) => {
+  const block = findCodeBlock('docs/guides/existing-protocols.md', 'answer(data)')
+  const answer = async (length: string): Promise<string> => 'x'.repeat(Number(length))
+  const client = await connect(t, (await startPublishedRoute(t, listen, block, { answer })).url)
+  for (const length of [8_000_000, 5]) client.send(length)
+  t.strictSame([(await client.next()).length, (await client.next()).length], [8_000_000, 5])
+})

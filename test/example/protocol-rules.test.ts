@@ -3,7 +3,7 @@ import type { FastifyPluginAsync } from 'fastify'
 import t from 'tap'
 import { connect } from '../helpers/client.ts'
 import { buildApp, listen, type Teardown } from '../helpers/server.ts'
-import { turns } from '../helpers/until.ts'
+import { turns, until } from '../helpers/until.ts'
 
 // Rules of each specification that the usual clients in protocols.long.test.ts never exercise.
 
@@ -75,6 +75,27 @@ void t.test('JSON-RPC: answers each kind of bad request with its error code', as
     const response = await client.askJson<{ id: unknown, error: { code: number } }>(request)
     t.strictSame([response.id, response.error.code], [id, code], JSON.stringify(request))
   }
+})
+
+void t.test('JSON-RPC: a response queues behind a large one', async (t) => {
+  const { app, client } = await open(t, 'json-rpc', '/json-rpc')
+  const stats = () => app.websock.stats().routes['/json-rpc']!
+  client.socket.pause()
+  // The errors for these invalid requests add up to 8 MB.
+  client.send(Array(100_000).fill(0))
+  await until(() => stats().messagesSent === 1)
+  client.send({ jsonrpc: '2.0', id: 1, method: 'add', params: [1, 2] })
+  await until(() => stats().messagesReceived === 2)
+  client.socket.resume()
+  t.equal((await client.nextJson<unknown[]>()).length, 100_000)
+  t.strictSame(await client.nextJson(), { jsonrpc: '2.0', id: 1, result: 3 })
+})
+
+void t.test('MQTT: closes the connection with 1011 when the broker reports an error', async (t) => {
+  const { client } = await open(t, 'mqtt', '/mqtt', ['mqtt'])
+  const reservedPacketType = Buffer.from([0, 0])
+  client.send(reservedPacketType)
+  t.equal((await client.closed).code, 1011)
 })
 
 void t.test('MQTT: closes the connection on a text frame', async (t) => {

@@ -1,0 +1,234 @@
+// Runs the `Duplex` adapter as it is published.
+import { spawn, type ChildProcess } from 'node:child_process'
+import { once } from 'node:events'
+import { Duplex, finished, PassThrough, pipeline, Readable, Transform, Writable } from 'node:stream'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { Aedes } from 'aedes'
+import { generate, parser, type Packet } from 'mqtt-packet'
+import type { Test } from 'tap'
+import { findCodeBlock } from '../example/helpers.ts'
+import { testOnBothSockets as test, type Listen } from '../example/sockets.ts'
+import { FLOOD_BYTES, untilStalled } from '../example/stalled-client.ts'
+import { connect, type Client } from '../helpers/client.ts'
+import { gate, turns, until } from '../helpers/until.ts'
+import { readPage } from './pages.ts'
+import { startPublishedRoute } from './published-route.ts'
+
+const PAGE = 'example/recipes/adapters.md'
+const ADAPTER = findCodeBlock(PAGE, 'new Duplex')
+const PREMATURE_CLOSE = 'Premature close'
+const CHUNK = Buffer.alloc(512 * 1024)
+
+function start (t: Test, listen: Listen, serve: (stream: Duplex) => unknown, adapter = ADAPTER) {
+  return startPublishedRoute(t, listen, adapter, { Duplex, finished, serve })
+}
+
+/** Returns a client and its stream, which nothing uses yet. */
+async function startConnected (t: Test, listen: Listen, adapter = ADAPTER) {
+  let stream!: Duplex
+  const server = await start(t, listen, (given) => { stream = given }, adapter)
+  const client = await connect(t, server.url)
+  async function sendAndLeave (...messages: string[]): Promise<void> {
+    for (const message of messages) client.send(message)
+    client.close(1000)
+    await server.untilAllClosed()
+  }
+  return { ...server, client, stream, sendAndLeave }
+}
+
+/** Runs a pipeline, and resolves with `complete` or the message of its error. */
+async function outcomeOf (...streams: Array<Readable | Writable>): Promise<string> {
+  let outcome: string | undefined
+  pipeline(streams, (error) => { outcome = error?.message ?? 'complete' })
+  await until(() => outcome !== undefined, 'the end of the pipeline')
+  return outcome!
+}
+
+/** Takes a turn of the event loop for each chunk, like a file or a database. */
+async function * readChunks (): AsyncIterable<Buffer> {
+  for (let bytes = 0; bytes < FLOOD_BYTES; bytes += CHUNK.length) yield await nextTurn(CHUNK)
+}
+
+async function startStalledDownload (t: Test, listen: Listen) {
+  const server = await startConnected(t, listen)
+  const source = Readable.from(readChunks())
+  server.client.socket.pause()
+  const outcome = outcomeOf(source, server.stream)
+  await untilStalled(server.app, () => source.readableLength > 0)
+  return { ...server, outcome }
+}
+
+// ── output
+
+test('a client that stalls gets the whole download, and then 1000', async (t, listen) => {
+  const { client, outcome, logs } = await startStalledDownload(t, listen)
+  client.socket.resume()
+  t.equal((await client.closed).code, 1000)
+  t.equal(client.received.length * CHUNK.length, FLOOD_BYTES)
+  t.strictSame([await outcome, logs], ['complete', []])
+})
+
+test('a source that fails closes the connection with 1011', async (t, listen) => {
+  const { client, stream } = await startConnected(t, listen)
+  const source = new PassThrough()
+  const outcome = outcomeOf(source, stream)
+  source.write('row')
+  t.equal(String(await client.next()), 'row')
+  source.destroy(new Error('the database has restarted'))
+  t.equal((await client.closed).code, 1011)
+  t.equal(await outcome, 'the database has restarted')
+})
+
+test('a stalled client that drops fails its download', async (t, listen) => {
+  const { client, outcome } = await startStalledDownload(t, listen)
+  client.socket.terminate()
+  t.equal(await outcome, PREMATURE_CLOSE)
+})
+
+test('a piped process ends when its client leaves, or at a shutdown', async (t, listen, clock) => {
+  const children: ChildProcess[] = []
+  const { app, url, logs } = await start(t, listen, (stream) => {
+    const child = spawn(process.execPath, ['-e', 'setInterval(() => console.log("line"), 5)'])
+    t.teardown(() => child.kill())
+    children.push(child)
+    pipeline(child.stdout, stream, () => child.kill())
+  })
+  const [leaving, staying] = [await connect(t, url), await connect(t, url)]
+  await Promise.all([leaving.next(), staying.next()])
+  leaving.close(1001)
+  await until(() => children[0]!.killed)
+  t.equal(children[1]!.killed, false)
+  await clock.runUntilSettled(app.close())
+  t.equal((await staying.closed).code, 1012)
+  await until(() => children.every((child) => (child.signalCode ?? child.exitCode) !== null))
+  t.strictSame(logs, [])
+})
+
+test('the line for a library that only writes stops a silent source', async (t, listen) => {
+  const [, line] = /only writes, add `(.+)`/.exec(readPage(PAGE))!
+  const adapter = ADAPTER.replace('serve(stream)', `${line}\n$&`)
+  const { stream, sendAndLeave } = await startConnected(t, listen, adapter)
+  const outcome = outcomeOf(new PassThrough(), stream)
+  await sendAndLeave('unread')
+  t.equal(await outcome, PREMATURE_CLOSE)
+})
+
+// ── input
+
+test('a library that writes after the close can still read all input', async (t, listen) => {
+  const { stream, sendAndLeave } = await startConnected(t, listen)
+  await sendAndLeave('a', 'b', 'c')
+  stream.write('welcome')
+  await turns()
+  t.equal((await stream.toArray()).join(''), 'abc')
+})
+
+test('a write after the close does not interrupt a slow sink', async (t, listen) => {
+  const { stream, sendAndLeave } = await startConnected(t, listen)
+  const disk = gate()
+  let stored = ''
+  const outcome = outcomeOf(stream, new Writable({
+    write (chunk, _encoding, done) {
+      stored += chunk
+      void disk.opened.then(() => done())
+    }
+  }))
+  await sendAndLeave('a', 'b', 'c')
+  stream.write('status')
+  await until(() => stream.closed)
+  disk.open()
+  t.strictSame([await outcome, stored], ['complete', 'abc'])
+})
+
+test('without stream.destroy(), a transform handles all input, and ends', async (t, listen) => {
+  const adapter = ADAPTER.replace(/.*stream\.destroy\(\)\n/, '')
+  const { stream, sendAndLeave } = await startConnected(t, listen, adapter)
+  const disk = gate()
+  let stored = ''
+  const acknowledge = new Transform({
+    transform (chunk, _encoding, done) {
+      stored += chunk
+      void disk.opened.then(turns).then(() => done(null, 'ack'))
+    }
+  })
+  const outcome = outcomeOf(stream, acknowledge, stream)
+  await sendAndLeave('a', 'b', 'c', 'd')
+  disk.open()
+  t.strictSame([await outcome, stored], ['complete', 'abcd'])
+})
+
+test('a library that does not read pauses the client, and loses nothing', async (t, listen) => {
+  const { client, stream } = await startConnected(t, listen)
+  for (let chunks = 0; chunks < 8; chunks++) client.send(CHUNK)
+  client.close(1000)
+  await until(() => stream.readableLength > 0)
+  await turns()
+  t.equal(stream.readableLength, CHUNK.length)
+  t.equal(Buffer.concat(await stream.toArray()).length, 8 * CHUNK.length)
+})
+
+// ── aedes
+
+const publish = (payload: string | Buffer): Buffer =>
+  generate({ cmd: 'publish', topic: 'news', payload, qos: 0, dup: false, retain: false })
+
+/** Starts aedes with a subscriber of `news`, and a publisher whose will is `gone`. */
+async function startBroker (t: Test, listen: Listen) {
+  const broker = await Aedes.createBroker()
+  t.teardown(() => new Promise<void>((resolve) => broker.close(resolve)))
+  const server = await start(t, listen, (stream) => broker.handle(stream))
+  const [subscriber, publisher] = [await connect(t, server.url), await connect(t, server.url)]
+  const packets = collectPackets(subscriber)
+  const will = { topic: 'news', payload: Buffer.from('gone') }
+  publisher.send(generate({ cmd: 'connect', clientId: 'publisher', will }))
+  await once(broker, 'clientReady')
+  subscriber.send(generate({ cmd: 'connect', clientId: 'subscriber' }))
+  subscriber.send(
+    generate({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'news', qos: 0 }] })
+  )
+  await until(() => packets.some(({ cmd }) => cmd === 'suback'))
+  const news = (): string[] =>
+    packets.flatMap((packet) => packet.cmd === 'publish' ? [String(packet.payload)] : [])
+  return { ...server, broker, publisher, news }
+}
+
+function collectPackets (client: Client): Packet[] {
+  const packets: Packet[] = []
+  const packetParser = parser().on('packet', (packet) => packets.push(packet))
+  client.socket.on('message', (bytes: Buffer) => packetParser.parse(bytes))
+  return packets
+}
+
+test('aedes delivers the last messages of a client that leaves', async (t, listen) => {
+  const { publisher, news, logs } = await startBroker(t, listen)
+  const readings = Array.from({ length: 50 }, (_, number) => String(number))
+  for (const reading of readings) publisher.send(publish(reading))
+  publisher.send(generate({ cmd: 'disconnect' }))
+  publisher.close(1000)
+  await until(() => news().length >= readings.length)
+  t.strictSame([news(), logs], [readings, []])
+})
+
+test('aedes closes with 1000 after a DISCONNECT packet', async (t, listen) => {
+  const { publisher } = await startBroker(t, listen)
+  publisher.send(generate({ cmd: 'disconnect' }))
+  t.equal((await publisher.closed).code, 1000)
+})
+
+test('aedes publishes the will of a client that drops', async (t, listen) => {
+  const { broker, publisher, news } = await startBroker(t, listen)
+  publisher.socket.terminate()
+  await until(() => news().length > 0)
+  t.strictSame([news(), broker.connectedClients], [['gone'], 1])
+})
+
+test('aedes delivers a packet above maxBufferedBytes, and the next one', async (t, listen) => {
+  const { publisher, news, logs } = await startBroker(t, listen)
+  const packet = publish(Buffer.alloc(2_000_000))
+  for (let offset = 0; offset < packet.length; offset += CHUNK.length) {
+    publisher.send(packet.subarray(offset, offset + CHUNK.length))
+  }
+  publisher.send(publish('next'))
+  await until(() => news().length === 2)
+  t.strictSame([news().map(({ length }) => length), logs], [[2_000_000, 4], []])
+})
