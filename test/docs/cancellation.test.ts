@@ -63,7 +63,7 @@ for (const cause of ['a Stop button', 'a closed tab', 'a shutdown']) {
 
 void t.test('the catch still reports a real failure', async (t) => {
   const { tokens, finish } = await startSummary(t, 'guides/cancellation', 'broken')
-  await t.rejects(tokens.next(), { statusCode: 500 })
+  await t.rejects(tokens.next(), { name: 'ReplyError', statusCode: 500 })
   t.strictSame(await finish(), { tracked: ['out of credit'], logged: ['out of credit'] })
 })
 

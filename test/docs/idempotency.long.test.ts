@@ -45,8 +45,9 @@ void t.test('the SQL of the guide', { skip: skipWithout('postgres') }, async (t)
 
     t.strictSame([await created], (await pool.query('SELECT id FROM projects')).rows)
     const bob = openTab(t, server, 'bob')
-    await t.rejects(bob.api.create(undefined, { ref: 'same' }), { statusCode: 409 })
-    await t.rejects(ann.api.create(), { statusCode: 409 })
+    const taken = { name: 'ReplyError', statusCode: 409 }
+    await t.rejects(bob.api.create(undefined, { ref: 'same' }), taken)
+    await t.rejects(ann.api.create(), taken)
     t.strictSame(server.logs, [])
   })
 

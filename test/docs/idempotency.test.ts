@@ -35,7 +35,7 @@ void t.test('stores another order while the first is pending', async (t) => {
 void t.test('keeps the ref of a failed order for that order alone', async (t) => {
   const { db, submit, listOrders } = await openForm(t)
   db.failsAfterWrite = true
-  await t.rejects(submit('book'), { statusCode: 500 })
+  await t.rejects(submit('book'), { name: 'ReplyError', statusCode: 500 })
   db.failsAfterWrite = false
   await submit('pen')
   await submit('book')

@@ -42,7 +42,7 @@ async function finishJobInOutage (t: Test, clock: FrozenClock) {
     network.goDown(engine)
     yield { number: 2, text: 'two' }
   }
-  const job: Promise<void> = runJob('j1', work())
+  const job: Promise<string> = runJob('j1', work()).then(() => 'succeeded', String)
   const hasLogged = (message: string) => worker.logs.some(({ msg }) => msg === message)
   await clock.runUntil(() => hasLogged('the end of a topic has failed'))
   return { job, seen, worker, hasLogged, endOutage: () => network.goUp(engine) }
@@ -53,7 +53,7 @@ test('a job that finishes in a broker outage succeeds, and ends its viewers', as
   for (let step = 0; step < 24; step++) await clock.stall(5000)
   endOutage()
   await clock.runUntilSettled(job)
-  await job
+  t.equal(await job, 'succeeded')
   await until(() => seen.includes('ended'))
   t.strictSame(seen, ['joined', 'one', 'two', 'ended'])
   t.equal(hasLogged(GAVE_UP), false)
@@ -63,13 +63,13 @@ test('the job gives up with a log entry in an outage of ten minutes', async (t, 
   const { job, hasLogged } = await finishJobInOutage(t, clock)
   for (let step = 0; step < 120; step++) await clock.stall(5000)
   t.equal(hasLogged(GAVE_UP), true)
-  await job
+  t.equal(await job, 'succeeded')
 })
 
 test('the job stops retrying when its app closes', async (t, clock) => {
   const { job, worker, hasLogged } = await finishJobInOutage(t, clock)
   await clock.runUntilSettled(Promise.all([worker.app.close(), job]))
-  await job
+  t.equal(await job, 'succeeded')
   t.equal(hasLogged(GAVE_UP), true)
 })
 

@@ -64,7 +64,7 @@ for (const statusCode of [429, 503]) {
 
 void t.test('throws a final error', async (t) => {
   const { shown, watchPrices } = await openPage(t, failWith(403))
-  await t.rejects(watchPrices(), { statusCode: 403 })
+  await t.rejects(watchPrices(), { name: 'ReplyError', statusCode: 403 })
   t.strictSame(shown, [1, 'stale'])
 })
 
