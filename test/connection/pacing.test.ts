@@ -1,4 +1,5 @@
 // The limits of a sender that awaits `ws.drained()`. pacing-matrix.test.ts uses real sockets.
+import { once } from 'node:events'
 import type { Test } from 'tap'
 import { startManual, type ManualClient } from '../helpers/manual-link.ts'
 import { text } from '../helpers/raw.ts'
@@ -28,6 +29,17 @@ async function startDownload (t: Test, handler?: Handler) {
   return { ...connected, drained }
 }
 
+/** Starts a task that tries to send a last message while the connection closes. */
+function sendOnAbort (ws: any): void {
+  ws.run((signal: AbortSignal) => {
+    signal.addEventListener('abort', () => {
+      void ws.drained()
+      ws.send('last')
+    })
+    return once(signal, 'abort')
+  })
+}
+
 for (const kind of ['sync', 'async']) {
   test(`ws.drained waits for a task's first message, after a ${kind} result`, async (t) => {
     let isDrained = false
@@ -51,6 +63,24 @@ for (const kind of ['sync', 'async']) {
   })
 }
 
+test('a large first message and a broadcast on a new topic follow the result', async (t) => {
+  const { client } = await startManual(t, LIMITS, {
+    handleIn (_message, _state, ws) {
+      ws.subscribe('room')
+      ws.run(async () => {
+        ws.send(IMAGE)
+        await ws.drained()
+      })
+      ws.server.websock.broadcast('room', 'joined')
+      return ws.push('started')
+    }
+  })
+  client.stopReading()
+  await client.send(text('go'))
+  await client.read()
+  t.strictSame(received(client), ['started', 'image', 'joined'])
+})
+
 test('calls of ws.drained do not make small messages overtake the result', async (t) => {
   const rows = Array(50).fill('x'.repeat(64))
   const { client } = await startManual(t, LIMITS, {
@@ -64,8 +94,10 @@ test('calls of ws.drained do not make small messages overtake the result', async
       return ws.push('started')
     }
   })
+  client.stopReading()
   await client.send(text('go'))
-  t.strictSame(received(client), ['started', ...rows])
+  await client.read(1)
+  t.strictSame(received(client), ['started', ...rows], 'all in one write')
 })
 
 test('ws.drained resolves with false if the callback that started its task stops', async (t) => {
@@ -139,11 +171,22 @@ test('the mailbox runs during a download, until a callback returns a message', a
 
 test('a stalled client is closed after 15 s, and nothing follows the loss', async (t, clock) => {
   const { client, ws, reasons, drained } = await startDownload(t)
-  ws.signal.addEventListener('abort', () => ws.send('last'))
+  sendOnAbort(ws)
   ws.send('lost')
   t.equal(await clock.runUntil(() => reasons.length > 0), 15_000)
   t.match(reasons, SLOW_PEER)
   t.equal(await drained, false)
+  await client.read()
+  t.strictSame(received(client), ['image'])
+})
+
+test('ws.drained makes no room after a message has been lost', async (t) => {
+  const { client, ws } = await startManual(t, LIMITS)
+  sendOnAbort(ws)
+  client.stopReading()
+  ws.send(IMAGE)
+  await turns()
+  ws.send('lost')
   await client.read()
   t.strictSame(received(client), ['image'])
 })
