@@ -1,11 +1,11 @@
 // A page in Chromium's back/forward cache must not keep its connection.
 import { resolve } from 'node:path'
 import { buildSync } from 'esbuild'
-import { chromium } from 'playwright-core'
 import t from 'tap'
-import { findProgram, skipWithout } from '../helpers/browser.ts'
-import { startServer, type Teardown } from '../helpers/server.ts'
+import { skipWithout } from '../helpers/browser.ts'
+import { startServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
+import { visit } from './cached-page.ts'
 
 const SCRIPT = `
 import { connect } from './src/client/index.ts'
@@ -32,23 +32,6 @@ function buildPage (): string {
   return `<!doctype html><script>${script?.text}</script>`
 }
 
-/**
- * Opens a page, and returns a function that runs a script in it. Playwright turns the cache off by
- * default, and loses track of a page that is restored from it, so this uses the DevTools protocol.
- */
-async function visit (t: Teardown, url: string): Promise<(script: string) => Promise<unknown>> {
-  const browser = await chromium.launch({
-    executablePath: findProgram('chromium') ?? 'chromium',
-    ignoreDefaultArgs: ['--disable-back-forward-cache'],
-    args: ['--no-sandbox', '--disable-gpu', '--disable-quic']
-  })
-  t.teardown(() => browser.close())
-  const page = await browser.newPage()
-  const devtools = await page.context().newCDPSession(page)
-  await page.goto(url)
-  return (expression) => devtools.send('Runtime.evaluate', { expression })
-}
-
 void t.test(
   'disconnects when the user leaves the page, and reconnects when they come back',
   { skip: skipWithout('chromium'), timeout: 300_000 },
@@ -66,7 +49,7 @@ void t.test(
     })
     const online = (): string[] => app.websock.presence('lobby').map(({ key }) => key)
 
-    const run = await visit(t, `http://127.0.0.1:${port}/`)
+    const { run } = await visit(t, `http://127.0.0.1:${port}/`)
     await until(() => online().length === 2)
     await run('location.href = "/other"')
     await until(() => online().length === 0)
