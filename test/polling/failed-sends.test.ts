@@ -15,7 +15,7 @@ async function start (t: Test, clock: FrozenClock) {
   const { app, url } = await startPolling(t, {
     init (_args, ws) { ws.subscribe('all') },
     handleIn ({ data }) { received.push(JSON.parse(String(data))) },
-    terminate ({ code }) { serverCodes.push(code) }
+    terminate (reason) { serverCodes.push('code' in reason ? reason.code : reason) }
   }, { closeTimeoutMs: 100, heartbeatIntervalMs: 0 })
   const network = new Network(t, app)
   // The middle of the range of each pause.
