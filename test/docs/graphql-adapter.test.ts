@@ -51,7 +51,8 @@ async function openClient (t: Test, url: string) {
   const onNonLazyError = (): void => {}
   const client =
     createClient({ url, webSocketImpl: WebSocket, lazy: false, retryAttempts: 0, onNonLazyError })
-  const socket = await new Promise((resolve) => client.on('connected', resolve)) as WebSocket
+  const socket =
+    await new Promise<unknown>((resolve) => client.on('connected', resolve)) as WebSocket
   t.teardown(() => socket.terminate())
 
   /** The outcome has the length of each result, followed by `complete` or the close code. */

@@ -6,6 +6,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { Aedes } from 'aedes'
 import { generate, parser, type Packet } from 'mqtt-packet'
 import type { Test } from 'tap'
+import { pass } from '../connection/shutdown-helpers.ts'
 import { findCodeBlock } from '../example/helpers.ts'
 import { testOnBothSockets as test, type Listen } from '../example/sockets.ts'
 import { FLOOD_BYTES, untilStalled } from '../example/stalled-client.ts'
@@ -98,8 +99,10 @@ test('a piped process ends when its client leaves, or at a shutdown', async (t, 
   leaving.close(1001)
   await until(() => children[0]!.killed)
   t.equal(children[1]!.killed, false)
-  await clock.runUntilSettled(app.close())
+  const closed = app.close()
+  await pass(clock, 1100)
   t.equal((await staying.closed).code, 1012)
+  await clock.runUntilSettled(closed)
   await until(() => children.every((child) => (child.signalCode ?? child.exitCode) !== null))
   t.strictSame(logs, [])
 })

@@ -21,7 +21,7 @@ export function testOnBothSockets (
   const unixTitle = `Unix socket: ${title}`
   const skip = skipOnWindows('A Unix socket')
   if (skip === false) test(unixTitle, async (t, clock) => run(t, await prepareUnixSocket(t), clock))
-  else void root.test(unixTitle, { skip })
+  else void root.test(unixTitle, { skip }, () => {})
 }
 
 async function prepareUnixSocket (t: Teardown): Promise<Listen> {
