@@ -146,6 +146,20 @@ for (const downloadMs of [2000, 12_000]) {
   })
 }
 
+test("a send's 410 spares a close frame that a proxy is buffering", async (t, clock) => {
+  const { network, openClient, kick } = await start(t, clock)
+  network.intercept = async ({ command, forward }) => {
+    const response = await forward()
+    if (command === 'poll' && response.ok) await delay(12_000)
+    return response
+  }
+  const { client, codes } = await openClient()
+  await kick(4401)
+  client.send(1)
+  await clock.advance(15_000)
+  t.strictSame(codes, [4401])
+})
+
 test("reports the server's code when the two close frames cross", async (t, clock) => {
   const { network, openSocket, kick } = await start(t, clock)
   slowDownloads(network, 3000)
