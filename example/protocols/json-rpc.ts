@@ -43,8 +43,9 @@ export const jsonRpc: FastifyPluginAsync = async (app) => {
           } else {
             ws.send(await respond(message, ws))
           }
-          // Lets other responses queue behind a large one.
-          await ws.drained()
+          // Lets other responses queue behind a large one. Awaiting it would keep the task's slot,
+          // and block a client that writes all its requests before it reads.
+          void ws.drained()
         })
       },
       handleInvalid: ({ error }, _state, ws) => ws.push(failure(null, PARSE_ERROR, error.message))

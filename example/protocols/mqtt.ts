@@ -19,7 +19,8 @@ export const mqtt: FastifyPluginAsync = async (app) => {
         const stream = new Duplex({
           read: () => ws.resume(),
           write (bytes: Buffer, _encoding, done) {
-            ws.send(bytes)
+            // After a close, `read(0)` ends a stream that has no input left, even without a reader.
+            if (!ws.send(bytes)) stream.read(0)
             void ws.drained().then(() => {
               // The connection has closed and all input has been read, so stop the writer.
               if (stream.readableEnded) stream.destroy()
@@ -38,8 +39,6 @@ export const mqtt: FastifyPluginAsync = async (app) => {
       },
       terminate (_reason, stream) {
         stream.push(null)
-        // Ends a stream that has no input left, even if nothing reads it.
-        stream.read(0)
       }
     }
   })

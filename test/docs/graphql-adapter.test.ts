@@ -91,6 +91,13 @@ test('several large results complete if maxBufferedBytes is above their sum', as
   t.strictSame(outcomes, Array(3).fill([2_000_000, 'complete']))
 })
 
+test('more than maxTasks queries complete behind a large result', async (t, listen) => {
+  const { client } = await start(t, listen, { websock: { maxTasks: 2 } })
+  const lengths = [2_000_000, 1, 2, 3, 4]
+  const outcomes = await Promise.all(lengths.map(client.report))
+  t.strictSame(outcomes, lengths.map((length) => [length, 'complete']))
+})
+
 test('a client that stalls pauses only its subscription, and loses nothing', async (t, listen) => {
   const { url, client, subscription, logs } = await startWithStalledClient(t, listen)
   const other = await openClient(t, url)

@@ -126,6 +126,26 @@ test('a library that writes after the close can still read all input', async (t,
   t.equal((await stream.toArray()).join(''), 'abc')
 })
 
+test('a library that starts to read after the close sees the end', async (t, listen) => {
+  const { stream, sendAndLeave } = await startConnected(t, listen)
+  await sendAndLeave()
+  await turns()
+  let hasEnded = false
+  stream.resume().on('end', () => { hasEnded = true })
+  await turns()
+  t.equal(hasEnded, true)
+})
+
+test('a library that leaves its loop early can close with 1000', async (t, listen) => {
+  const { client, stream } = await startConnected(t, listen)
+  client.send('quit')
+  for await (const chunk of stream.iterator({ destroyOnReturn: false })) {
+    if (String(chunk) === 'quit') break
+  }
+  stream.end('bye')
+  t.strictSame([String(await client.next()), (await client.closed).code], ['bye', 1000])
+})
+
 test('a write after the close does not interrupt a slow sink', async (t, listen) => {
   const { stream, sendAndLeave } = await startConnected(t, listen)
   const disk = gate()
