@@ -4,7 +4,7 @@ import { joinRoom as joinProcedure } from '../../src/client/index.ts'
 import { typed } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { joinRoom } from '../example/helpers.ts'
-import { until } from '../helpers/until.ts'
+import { turns, until } from '../helpers/until.ts'
 import { test, type FrozenClock } from '../pubsub/frozen-clock.ts'
 import { evaluateBlock, openTab, procedure, serveProcedures } from './procedure-blocks.ts'
 
@@ -51,10 +51,9 @@ async function finishJobInOutage (t: Test, clock: FrozenClock) {
 test('a job that finishes in a broker outage succeeds, and ends its viewers', async (t, clock) => {
   const { job, seen, hasLogged, endOutage } = await finishJobInOutage(t, clock)
   for (let step = 0; step < 24; step++) await clock.stall(5000)
+  t.equal(await Promise.race([job, 'pending']), 'succeeded', 'it does not wait for the broker')
   endOutage()
-  await clock.runUntilSettled(job)
-  t.equal(await job, 'succeeded')
-  await until(() => seen.includes('ended'))
+  await clock.runUntil(() => seen.includes('ended'))
   t.strictSame(seen, ['joined', 'one', 'two', 'ended'])
   t.equal(hasLogged(GAVE_UP), false)
 })
@@ -69,6 +68,7 @@ test('the job gives up with a log entry in an outage of ten minutes', async (t, 
 test('the job stops retrying when its app closes', async (t, clock) => {
   const { job, worker, hasLogged } = await finishJobInOutage(t, clock)
   await clock.runUntilSettled(Promise.all([worker.app.close(), job]))
+  await turns()
   t.equal(await job, 'succeeded')
   t.equal(hasLogged(GAVE_UP), true)
 })
