@@ -87,8 +87,10 @@ export function postgresEngine (
  * @throws FST_WEBSOCK_UNSENDABLE, FST_WEBSOCK_INVALID_TOPIC, FST_WEBSOCK_INVALID_OPTION
  * @example
  * await client.query('BEGIN')
- * await client.query('UPDATE orders SET status = $1 WHERE id = $2', [status, id])
- * await client.query('SELECT websock.broadcast($1)', [encodeBroadcast(orders, { id, status })])
+ * const update = await client.query('UPDATE orders SET status = $1 WHERE id = $2', [status, id])
+ * if (update.rowCount === 1) {
+ *   await client.query('SELECT websock.broadcast($1)', [encodeBroadcast(orders, { id, status })])
+ * }
  * await client.query('COMMIT')
  */
 export function encodeBroadcast<Message> (
