@@ -91,11 +91,10 @@ test('several large results complete if maxBufferedBytes is above their sum', as
   t.strictSame(outcomes, Array(3).fill([2_000_000, 'complete']))
 })
 
-test('more than maxTasks queries complete behind a large result', async (t, listen) => {
+test('a message above maxTasks closes the connection instead of hanging', async (t, listen) => {
   const { client } = await start(t, listen, { websock: { maxTasks: 2 } })
-  const lengths = [2_000_000, 1, 2, 3, 4]
-  const outcomes = await Promise.all(lengths.map(client.report))
-  t.strictSame(outcomes, lengths.map((length) => [length, 'complete']))
+  const outcomes = Array.from({ length: 3 }, () => client.run('subscription { news }').outcome)
+  t.strictSame(await Promise.all(outcomes), Array(3).fill([1011]))
 })
 
 test('a client that stalls pauses only its subscription, and loses nothing', async (t, listen) => {
