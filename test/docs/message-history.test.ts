@@ -51,7 +51,8 @@ async function finishJobInOutage (t: Test, clock: FrozenClock) {
 test('a job that finishes in a broker outage succeeds, and ends its viewers', async (t, clock) => {
   const { job, seen, hasLogged, endOutage } = await finishJobInOutage(t, clock)
   for (let step = 0; step < 24; step++) await clock.stall(5000)
-  t.equal(await Promise.race([job, 'pending']), 'succeeded', 'it does not wait for the broker')
+  const outcome = await Promise.race([job, Promise.resolve('pending')])
+  t.equal(outcome, 'succeeded', 'it does not wait for the broker')
   endOutage()
   await clock.runUntil(() => seen.includes('ended'))
   t.strictSame(seen, ['joined', 'one', 'two', 'ended'])
