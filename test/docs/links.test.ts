@@ -21,7 +21,9 @@ void t.test('links also work in the installed package', async (t) => {
 })
 
 void t.test('the table of contents lists every page', async (t) => {
-  const listed = linksOf('docs/index.md').map(({ path }) => path)
+  // Only the rows of its tables reach the sidebar.
+  const rows = readPage('docs/index.md').matchAll(/^\| \[.+?\]\((.+?)\)/gm)
+  const listed = Array.from(rows, ([, path]) => `docs/${path}`)
   const pages = PACKED_PAGES.filter((page) => /^docs\/.+\//.test(page))
   t.ok(pages.length > 30)
   t.strictSame(pages.filter((page) => !listed.includes(page)), [])
