@@ -58,7 +58,9 @@ async function register (app: FastifyInstance, options: WebsockMetricsOptions): 
   const { registry, prefix, callDurationBuckets } =
     resolveOptions(own, OPTIONS, 'of websockMetrics')
   if (!isRegistry(registry)) throw new FST_WEBSOCK_INVALID_REGISTRY(typeof registry)
-  if (!app.hasDecorator('websock')) throw new FST_WEBSOCK_NOT_REGISTERED('of metrics')
+  if (!app.hasDecorator('websock')) {
+    throw new FST_WEBSOCK_NOT_REGISTERED('of metrics', '(here: before the plugin `websockMetrics`)')
+  }
   const stats = oncePerTurn(() => app.websock.stats())
   const created = new Map<string, Counter | Gauge | Histogram>()
   const checkFree = (metrics: ReadonlyArray<Pick<Metric, 'name'>>): void => {

@@ -28,6 +28,7 @@ void t.test('a request that times out behind a backlog says so', async (t) => {
   const request = track(sim.client.request({}, { timeoutMs: 1000 }))
   await sim.clock.advance(1100)
   t.match(request.error, { code: 'timeout', sent: false, message: /earlier messages were still/ })
+  t.match(request.error.message, 'raise queue.messagesPerSecond')
 })
 
 void t.test('only a slow server leads to the advice to raise timeoutMs', async (t) => {

@@ -22,6 +22,7 @@ void t.test('a source that keeps sending gets 1013, and the error names ws.drain
   t.equal(client.closeCode, 1013)
   t.strictSame(logs.map(({ msg }) => msg), ['the mailbox is full: the connection is closed'])
   t.match(logs[0]?.err?.message, /^The mailbox is full: messages that wait .*`ws\.drained\(\)`/)
+  t.notMatch(logs[0]?.err?.message, 'infoOverflow')
 })
 
 void t.test('a source that awaits ws.drained loses no message', async (t) => {

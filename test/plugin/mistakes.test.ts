@@ -89,6 +89,6 @@ void t.test('a later registration of @fastify/websocket is told to be removed', 
   const { app } = buildApp(t)
   await app.register(websock)
   t.throws(() => app.register(fastifyWebsocket), {
-    code: 'FST_WEBSOCK_FOREIGN_PLUGIN', message: /remove your own registration/
+    code: 'FST_WEBSOCK_FOREIGN_PLUGIN', message: /remove your own registration.*`verifyClient`/
   })
 })
