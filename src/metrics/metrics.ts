@@ -49,7 +49,9 @@ const OPTIONS = {
  *
  * await app.register(websock)
  * await app.register(websockMetrics, { registry: register })
- * app.get('/metrics', () => register.metrics())
+ * app.get('/metrics', async (_request, reply) => {
+ *   return reply.type(register.contentType).send(await register.metrics())
+ * })
  */
 export const websockMetrics = fp(register, { fastify: '5.x', name: 'fastify-websock-metrics' })
 

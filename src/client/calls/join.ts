@@ -18,6 +18,7 @@ import type { Client, JoinOptions, Subscription } from '../types.ts'
  *   onMessage: (message) => showMessage(message),
  *   onError: (error) => showError(error)
  * })
+ * // When the user leaves the room:
  * room.leave()
  */
 export function join<
