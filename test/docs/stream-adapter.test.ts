@@ -1,6 +1,7 @@
 // Runs the `Duplex` adapter as it is published.
 import { spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
+import { createInterface } from 'node:readline'
 import { Duplex, finished, PassThrough, pipeline, Readable, Transform, Writable } from 'node:stream'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { Aedes } from 'aedes'
@@ -18,6 +19,8 @@ import { startPublishedRoute } from './published-route.ts'
 const PAGE = 'example/recipes/adapters.md'
 const ADAPTER = findCodeBlock(PAGE, 'new Duplex')
 const PREMATURE_CLOSE = 'Premature close'
+const GRACE_PERIOD_MS = 5000
+const STILL_IN_USE = 'destroying a stream that is still in use'
 const CHUNK = Buffer.alloc(512 * 1024)
 
 function start (t: Test, listen: Listen, serve: (stream: Duplex) => unknown, adapter = ADAPTER) {
@@ -34,7 +37,8 @@ async function startConnected (t: Test, listen: Listen, adapter = ADAPTER) {
     client.close(1000)
     await server.untilAllClosed()
   }
-  return { ...server, client, stream, sendAndLeave }
+  const warnings = () => server.logs.map(({ msg }) => msg)
+  return { ...server, client, stream, sendAndLeave, warnings }
 }
 
 /** Runs a pipeline, and resolves with `complete` or the message of its error. */
@@ -59,13 +63,30 @@ async function startStalledDownload (t: Test, listen: Listen) {
   return { ...server, outcome }
 }
 
+/** Pipes the input through a transform that saves and acknowledges it, once `disk` is open. */
+function startSaving (stream: Duplex) {
+  const disk = gate()
+  let saved = ''
+  const acknowledge = new Transform({
+    transform (chunk, _encoding, done) {
+      void disk.opened.then(turns).then(() => {
+        saved += chunk
+        done(null, 'ack')
+      })
+    }
+  })
+  return { disk, saved: () => saved, outcome: outcomeOf(stream, acknowledge, stream) }
+}
+
 // ── output
 
-test('a client that stalls gets the whole download, and then 1000', async (t, listen) => {
-  const { client, outcome, logs } = await startStalledDownload(t, listen)
+test('a client that stalls gets the whole download, and then 1000', async (t, listen, clock) => {
+  const { client, outcome, logs, untilAllClosed } = await startStalledDownload(t, listen)
   client.socket.resume()
   t.equal((await client.closed).code, 1000)
   t.equal(client.received.length * CHUNK.length, FLOOD_BYTES)
+  await untilAllClosed()
+  await clock.advance(GRACE_PERIOD_MS)
   t.strictSame([await outcome, logs], ['complete', []])
 })
 
@@ -80,10 +101,10 @@ test('a source that fails closes the connection with 1011', async (t, listen) =>
   t.equal(await outcome, 'the database has restarted')
 })
 
-test('a stalled client that drops fails its download', async (t, listen) => {
+test('a stalled client that drops does not leave its download waiting', async (t, listen) => {
   const { client, outcome } = await startStalledDownload(t, listen)
   client.socket.terminate()
-  t.equal(await outcome, PREMATURE_CLOSE)
+  t.equal(await outcome, 'complete')
 })
 
 test('a piped process ends when its client leaves, or at a shutdown', async (t, listen, clock) => {
@@ -97,23 +118,43 @@ test('a piped process ends when its client leaves, or at a shutdown', async (t, 
   const [leaving, staying] = [await connect(t, url), await connect(t, url)]
   await Promise.all([leaving.next(), staying.next()])
   leaving.close(1001)
+  await until(() => {
+    const { open, closing } = app.websock.stats().routes['/']!.connections
+    return open + closing === 1
+  })
+  await clock.advance(GRACE_PERIOD_MS)
   await until(() => children[0]!.killed)
   t.equal(children[1]!.killed, false)
   const closed = app.close()
   await pass(clock, 1100)
   t.equal((await staying.closed).code, 1012)
   await clock.runUntilSettled(closed)
+  await clock.advance(GRACE_PERIOD_MS)
   await until(() => children.every((child) => (child.signalCode ?? child.exitCode) !== null))
-  t.strictSame(logs, [])
+  t.strictSame(logs.map(({ msg }) => msg), [STILL_IN_USE, STILL_IN_USE])
 })
 
-test('the line for a library that only writes stops a silent source', async (t, listen) => {
-  const [, line] = /only writes, add `(.+)`/.exec(readPage(PAGE))!
-  const adapter = ADAPTER.replace('serve(stream)', `${line}\n$&`)
-  const { stream, sendAndLeave } = await startConnected(t, listen, adapter)
+test('a library that only writes can do without the grace period', async (t, listen) => {
+  const [, line] = /only writes, .+ `(.+)`/.exec(readPage(PAGE))!
+  const adapter = ADAPTER.replace(/const gracePeriodMs.+unref\(\)/s, line!)
+  const { stream, sendAndLeave, logs } = await startConnected(t, listen, adapter)
   const outcome = outcomeOf(new PassThrough(), stream)
   await sendAndLeave('unread')
-  t.equal(await outcome, PREMATURE_CLOSE)
+  t.strictSame([await outcome, logs], [PREMATURE_CLOSE, []])
+})
+
+test('a fast source lets the event loop run after the close', async (t, listen) => {
+  const { stream, sendAndLeave } = await startConnected(t, listen)
+  await sendAndLeave()
+  let chunks = 0
+  const source = new Readable({
+    highWaterMark: 0,
+    read () { this.push(++chunks < 100 ? CHUNK : null) }
+  })
+  const outcome = outcomeOf(source, stream)
+  await nextTurn()
+  t.ok(chunks < 5, `${chunks} chunks in one turn`)
+  t.equal(await outcome, 'complete')
 })
 
 // ── input
@@ -158,26 +199,21 @@ test('a write after the close does not interrupt a slow sink', async (t, listen)
   }))
   await sendAndLeave('a', 'b', 'c')
   stream.write('status')
-  await until(() => stream.closed)
+  await turns()
   disk.open()
   t.strictSame([await outcome, stored], ['complete', 'abc'])
 })
 
-test('without stream.destroy(), a transform handles all input, and ends', async (t, listen) => {
-  const adapter = ADAPTER.replace(/.*stream\.destroy\(\)\n/, '')
-  const { stream, sendAndLeave } = await startConnected(t, listen, adapter)
-  const disk = gate()
-  let stored = ''
-  const acknowledge = new Transform({
-    transform (chunk, _encoding, done) {
-      stored += chunk
-      void disk.opened.then(turns).then(() => done(null, 'ack'))
-    }
-  })
-  const outcome = outcomeOf(stream, acknowledge, stream)
-  await sendAndLeave('a', 'b', 'c', 'd')
-  disk.open()
-  t.strictSame([await outcome, stored], ['complete', 'abcd'])
+test('a library that replies to each line handles them all after the close', async (t, listen) => {
+  const { stream, sendAndLeave } = await startConnected(t, listen)
+  await sendAndLeave('a\n', 'b\n', 'c\n')
+  const lines: string[] = []
+  for await (const line of createInterface({ input: stream })) {
+    await turns()
+    t.error(await new Promise((resolve) => stream.write('ack', resolve)))
+    lines.push(line)
+  }
+  t.strictSame(lines, ['a', 'b', 'c'])
 })
 
 test('a library that does not read pauses the client, and loses nothing', async (t, listen) => {
@@ -188,6 +224,82 @@ test('a library that does not read pauses the client, and loses nothing', async 
   await turns()
   t.equal(stream.readableLength, CHUNK.length)
   t.equal(Buffer.concat(await stream.toArray()).length, 8 * CHUNK.length)
+})
+
+// ── grace period
+
+test('a transform handles all input within the grace period', async (t, listen, clock) => {
+  const { stream, sendAndLeave, logs } = await startConnected(t, listen)
+  const { disk, saved, outcome } = startSaving(stream)
+  await sendAndLeave('a', 'b', 'c', 'd')
+  await clock.advance(GRACE_PERIOD_MS - 1)
+  disk.open()
+  t.strictSame([await outcome, saved()], ['complete', 'abcd'])
+  await clock.advance(1)
+  t.strictSame(logs, [])
+})
+
+test('a transform that takes longer is stopped with a warning', async (t, listen, clock) => {
+  const { stream, sendAndLeave, warnings } = await startConnected(t, listen)
+  const { outcome } = startSaving(stream)
+  await sendAndLeave('a', 'b')
+  await clock.advance(GRACE_PERIOD_MS)
+  t.strictSame([await outcome, warnings()], [PREMATURE_CLOSE, [STILL_IN_USE]])
+})
+
+for (const [rest, messages] of [['more input', ['b']], ['the end of its input', []]] as const) {
+  test(`a slow sink that has yet to read ${rest} is destroyed too`, async (t, listen, clock) => {
+    const { stream, sendAndLeave, warnings } = await startConnected(t, listen)
+    const sink = new Writable({ highWaterMark: 1, write () {} })
+    const outcome = outcomeOf(stream, sink)
+    await sendAndLeave('a', ...messages)
+    await clock.advance(GRACE_PERIOD_MS)
+    t.strictSame([sink.destroyed, warnings()], [true, [STILL_IN_USE]])
+    t.equal(await outcome, 'The grace period has ended')
+  })
+}
+
+test('a longer grace period lets that transform finish', async (t, listen, clock) => {
+  const adapter = ADAPTER.replace(/gracePeriodMs = \d+/, '$& * 3')
+  const { stream, sendAndLeave, logs } = await startConnected(t, listen, adapter)
+  const { disk, saved, outcome } = startSaving(stream)
+  await sendAndLeave('a', 'b')
+  await clock.advance(2 * GRACE_PERIOD_MS)
+  disk.open()
+  t.strictSame([await outcome, saved(), logs], ['complete', 'ab', []])
+})
+
+test('a library that still writes is stopped with a warning', async (t, listen, clock) => {
+  const { stream, sendAndLeave, warnings } = await startConnected(t, listen)
+  await sendAndLeave()
+  stream.write('status')
+  await clock.advance(GRACE_PERIOD_MS)
+  t.strictSame([stream.destroyed, warnings()], [true, [STILL_IN_USE]])
+})
+
+test('unread input is dropped with a warning', async (t, listen, clock) => {
+  const { stream, sendAndLeave, warnings } = await startConnected(t, listen)
+  await sendAndLeave('unread')
+  await clock.advance(GRACE_PERIOD_MS)
+  t.strictSame([stream.destroyed, warnings()], [true, [STILL_IN_USE]])
+})
+
+test('a library that has destroyed its stream causes no warning', async (t, listen, clock) => {
+  const { stream, sendAndLeave, logs } = await startConnected(t, listen)
+  await sendAndLeave('unread')
+  stream.write('rejected')
+  stream.destroy()
+  await clock.advance(GRACE_PERIOD_MS)
+  t.strictSame(logs, [])
+})
+
+test('an idle stream is destroyed without a warning', async (t, listen, clock) => {
+  const { client, stream, sendAndLeave, logs } = await startConnected(t, listen)
+  stream.resume().write('welcome')
+  await client.next()
+  await sendAndLeave('a')
+  await clock.advance(GRACE_PERIOD_MS)
+  t.strictSame([stream.destroyed, logs], [true, []])
 })
 
 // ── aedes
