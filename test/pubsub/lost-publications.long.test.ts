@@ -8,6 +8,7 @@ import type { Engine } from '../../src/index.ts'
 import { skipWithoutLocal } from '../engines/local-nodes.ts'
 import { createFolder, startNats, startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
+import { connect } from '../helpers/client.ts'
 import { openNats } from '../helpers/engines.ts'
 import { createPool, startPostgres } from '../helpers/postgres.ts'
 import { startProxy } from '../helpers/proxy.ts'
@@ -33,23 +34,27 @@ const BROKERS = {
 // Each test has its own broker.
 t.jobs = 4
 
-/** Asserts that a join on the second node reloads after `lose` has run on the first. */
+/** Asserts that a join and a plain route on the second node reload after `lose` on the first. */
 async function assertReloads (
   t: Test, engines: readonly [Engine, Engine], lose: (writer: ViewNode) => Promise<void>
 ): Promise<void> {
-  const [writer, reader] = [await startViewNode(t, engines[0]), await startViewNode(t, engines[1])]
+  const writer = await startViewNode(t, engines[0])
+  const reader = await startViewNode(t, engines[1], { remoteGaps: true })
   await until(() => [writer, reader].every(({ websock }) =>
     websock.ready() && websock.stats().presence.nodes === 2))
   const { client } = await reader.open('watch', 'board')
   await reader.open('watch', 'untouched')
+  const plain = await connect(t, reader.url('/plain/board'))
+  await plain.next()
   await lose(writer)
+  t.equal(await plain.next(), 'gap')
   await until(() => reader.interruptions.length > 0, 'the announcement')
   t.match(await client.nextJson(), { $ended: 1, error: MISSED })
   t.strictSame(reader.interruptions.map(({ name }) => name), ['board'])
 }
 
 for (const [program, { start, createEngine }] of Object.entries(BROKERS)) {
-  void t.test(`a join reloads if only the publisher was cut off from ${program}`, {
+  void t.test(`views reload if only the publisher was cut off from ${program}`, {
     skip: skipWithout(program)
   }, async (t) => {
     const { port } = await start(t)
@@ -64,7 +69,7 @@ for (const [program, { start, createEngine }] of Object.entries(BROKERS)) {
   })
 }
 
-void t.test('a join reloads after an overflow of the local engine', {
+void t.test('views reload after an overflow of the local engine', {
   skip: skipWithoutLocal
 }, async (t) => {
   const folder = createFolder(t)
