@@ -45,7 +45,8 @@ export const kick: FastifyPluginAsyncTypebox<KickOptions> = async (app, { bans }
         ws.broadcast('lobby', { user, text })
       },
       handleInfo: (_banned, _state, ws) => ws.stop('normal', BANNED),
-      // A ban may have been published while this node could not reach the broker.
+      // A ban may have been lost in a broker outage. For an outage of the node that has stored it,
+      // this needs the plugin option `remoteGaps: true`.
       async handleGap (_gap, { user }, ws) {
         if (await bans.has(user)) {
           return ws.stop('normal', BANNED)
