@@ -12,7 +12,8 @@ export interface JoinCallbackRunner {
  *
  * A timer can fire while the handler awaits, and it inherits the handler's `AsyncLocalStorage`
  * context. What tells the two apart is V8's async stack trace, which lists the functions that await
- * the running code. It is read only after a mistake.
+ * the running code. It is read only after a mistake. Other runtimes, and async functions that were
+ * compiled to generators, have no such trace, so after an `await` their mistake is only logged.
  */
 export class JoinCallbacks {
   /** How many calls of `run` are on the stack. */
