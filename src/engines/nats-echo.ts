@@ -5,11 +5,11 @@ import type { NatsConnection, NatsSubscription } from './nats-connection.ts'
 
 /** How long to wait for the echo from another server. */
 const ECHO_TIMEOUT_MS = 1_000
-/** How long a new connection pending to discover the other servers that have engines. */
+/** How long a new connection waits to discover the other servers that have engines. */
 const DISCOVERY_MS = 250
 /** Limits memory: any client of the broker can publish server names to the echo subjects. */
 const MAX_SERVERS = 256
-/** The id of a request for whose replies nobody pending. */
+/** The id of a request for whose replies nobody waits. */
 const DISCOVERY_REQUEST = '0'
 const ENGINE_ID = /^[\w-]{12}$/
 

@@ -4,6 +4,7 @@ import { createRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { startEngine } from '../helpers/engines.ts'
 import { testClusterFailOver, testSentinelFailOver } from '../helpers/fail-over.ts'
+import { startClusterNode } from '../helpers/redis-cluster.ts'
 import { CLUSTER_CLIENTS, NEWEST, SENTINEL_CLIENTS } from '../helpers/redis-topologies.ts'
 
 // Each test has its own brokers, and mostly waits.
@@ -23,4 +24,21 @@ void t.test('an unreachable cluster or sentinel reports down with the reason', {
     t.ok(node.reasons[0], name)
     await node.stop()
   }))
+})
+
+void t.test('ioredis retries a failed ready check without waiting for a timeout', {
+  skip: skipWithout('redis-server')
+}, async (t) => {
+  const { port, admin } = await startClusterNode(t)
+  await admin.ask('CONFIG', 'SET', 'cluster-announce-ip', '127.0.0.1')
+  // A slot without a master keeps the cluster down, as in a failover.
+  await admin.ask('CLUSTER', 'ADDSLOTSRANGE', '1', '16383')
+  const nodes = await Promise.all(Object.entries(CLUSTER_CLIENTS)
+    .filter(([name]) => name.startsWith('ioredis'))
+    .map(([, create]) => startEngine(t, redisEngine(create([port])), 'down')))
+  await admin.ask('CLUSTER', 'ADDSLOTS', '0')
+  for (const node of nodes) {
+    t.match(node.reasons[0], { message: /^The Redis cluster is not ready/ })
+    await node.isUp()
+  }
 })
