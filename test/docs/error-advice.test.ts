@@ -26,12 +26,12 @@ void t.test('a join that misuses a kept topic is referred to `call.follow`', asy
   const room = topic('room', { keep: { messages: 5, ms: 60_000 } })
   const message = typed()
   const { peer, logs } = await start(t, {
-    subscribe: procedure.join({ message, handler: (_input, call) => call.subscribe(room as never) }),
+    plain: procedure.join({ message, handler: (_input, call) => call.subscribe(room as never) }),
     viaWs: procedure.join({ message, handler: (_input, call) => call.ws?.follow(room) }),
     follow: procedure.join({ message, async handler (_input, call) { await call.follow(room) } }),
     say: procedure.mutation({ handler: (_input, call) => call.append(room, { text: 'hi' }) })
   })
-  await peer.enter('subscribe', 1)
+  await peer.enter('plain', 1)
   await peer.enter('viaWs', 2)
   t.match(logs[0]?.err?.message, /`call.follow` in a procedure.*`call.append` in a procedure/)
   t.match(logs[1]?.err?.message, 'In a procedure, use `call.follow`')
