@@ -1,10 +1,11 @@
-import { useState } from 'react'
+import { useEffect, useState } from 'react'
 import { Inbox } from './inbox.tsx'
 import { Login } from './login.tsx'
-import { logOut, type Session } from './session.ts'
+import { logOut, watchForLogout, type Session } from './session.ts'
 
 export function App ({ restoredSession }: { restoredSession: Session | undefined }) {
   const [session, setSession] = useState(restoredSession)
+  useEffect(() => session && watchForLogout(session), [session])
 
   if (session === undefined) {
     return <Login onLogin={setSession} />

@@ -1,11 +1,13 @@
 import { QueryClientProvider } from '@tanstack/react-query'
-import { useState } from 'react'
+import { useEffect, useState } from 'react'
 import { Login } from './features/login.tsx'
-import { logOut, SessionContext, type Session } from './session.ts'
+import { logOut, SessionContext, watchForLogout, type Session } from './session.ts'
 import { Workspace } from './workspace.tsx'
 
 export function App ({ restoredSession }: { restoredSession: Session | undefined }) {
   const [session, setSession] = useState(restoredSession)
+  useEffect(() => session && watchForLogout(session), [session])
+
   if (session === undefined) {
     return <Login onLogin={setSession} />
   }
