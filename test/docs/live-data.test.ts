@@ -29,7 +29,8 @@ function runBlock (source: string, react: Libraries, modules: object = {}, db?: 
   }
   const module = { exports: {} }
   const load = (name: string): unknown => replaced[name] ?? require(name)
-  compileFunction(code, ['module', 'require', 'React', 'db'])(module, load, react.React, db)
+  const scope = { module, require: load, React: react.React, db, window: new EventTarget() }
+  compileFunction(code, Object.keys(scope))(...Object.values(scope))
   return module.exports
 }
 

@@ -5,11 +5,12 @@ import { build, type BuildOptions, type Plugin } from 'esbuild'
 import Fastify from 'fastify'
 import type { Page } from 'playwright-core'
 import t, { type Test } from 'tap'
+import { createProcedure, typed } from '../../src/index.ts'
 import { openPage, skipWithout } from '../helpers/browser.ts'
 import { startProgram } from '../helpers/example.ts'
 import { startProxy } from '../helpers/proxy.ts'
-import { listen } from '../helpers/server.ts'
-import { untilAnswered } from '../helpers/until.ts'
+import { listen, startServer } from '../helpers/server.ts'
+import { gate, untilAnswered } from '../helpers/until.ts'
 import { aliasOf, VERSIONS } from '../react/helpers.ts'
 import { namedBlocksOf, readPage } from './pages.ts'
 
@@ -20,6 +21,14 @@ const pages = [
   'example/recipes/vue-svelte-angular.md'
 ].map(readPage).join('')
 const blocks = new Map(namedBlocksOf(pages).map(({ name, text }) => [name, text]))
+
+// The same components, with a room as a prop.
+blocks.set('room.vue', blocks.get('notes.vue')!
+  .replace('const notes', "const props = defineProps(['room']); $&")
+  .replace('watch, undefined', 'watch, props.room'))
+blocks.set('room.svelte', blocks.get('notes.svelte')!
+  .replace('let notes', () => 'const { room } = $props(); let notes')
+  .replace('watch, undefined', 'watch, room'))
 
 // The folder is inside the repository, so its files can import the package and its dependencies.
 const folder = t.testdir({
@@ -74,6 +83,22 @@ const FRAMEWORKS = {
   }
 }
 
+/** How each framework mounts its component in the room `first`, and changes that prop. */
+const ROOM_PAGES = {
+  Vue: `
+    import { createApp, h, ref } from 'vue'
+    import Room from './room.vue'
+    const room = ref('first')
+    window.enter = (name) => { room.value = name }
+    createApp(() => h(Room, { room: room.value })).mount('#root')`,
+  Svelte: `
+    import { createClassComponent } from 'svelte/legacy'
+    import component from './room.svelte'
+    const target = document.getElementById('root')
+    const app = createClassComponent({ component, target, props: { room: 'first' } })
+    window.enter = (room) => app.$set({ room })`
+}
+
 function compileComponents (isServer: boolean): Plugin {
   return {
     name: 'components',
@@ -109,7 +134,11 @@ async function bundle (contents: string, options: BuildOptions = {}): Promise<st
 async function open (t: Test, script: string, html = '') {
   await build({ entryPoints: [join(folder, 'server.mts')], outfile: join(folder, 'server.mjs') })
   const server = await startProgram(t, ['node', 'server.mjs'], folder)
-  const network = await startProxy(t, server.port)
+  return openWithServer(t, server.port, script, html)
+}
+
+async function openWithServer (t: Test, port: number, script: string, html = '') {
+  const network = await startProxy(t, port)
 
   const pages = Fastify({ forceCloseConnections: true })
   t.teardown(() => pages.close())
@@ -181,5 +210,57 @@ for (const [name, { render, hydrate, statuses }] of Object.entries(FRAMEWORKS)) 
     network.reconnect()
     await shows(t, page, '[role=status]', [statuses.live])
     await shows(t, page, 'li', ['milk'])
+  })
+}
+
+/** Starts a server whose rooms have two notes. The room `second` waits for `loading.open()`. */
+async function serveRooms (t: Test) {
+  const loading = gate()
+  t.teardown(loading.open)
+  const watch = createProcedure().join({
+    input: typed<string | undefined>(),
+    message: typed<{ id: number, text: string }>(),
+    async handler (room = 'first', call) {
+      if (room === 'second') await loading.opened
+      await call.subscribe(room)
+      return [{ id: 1, text: 'milk' }, { id: 2, text: room }]
+    }
+  })
+  const server = await startServer(t, (app) => {
+    app.get('/ws', { websocketHandler: { procedures: { notes: { watch } } } })
+  })
+  return { ...server, loading }
+}
+
+void t.test('an edited note keeps its place in the React components', { skip }, async (t) => {
+  const { app, port } = await serveRooms(t)
+  const { page } = await openWithServer(t, port, await bundle(`
+    import { createElement as h } from 'react'
+    import { createRoot } from 'react-dom/client'
+    import { LiveNotes } from './live-notes.tsx'
+    import { Notes } from './notes.tsx'
+    const lists = h('div', null, h(Notes), h(LiveNotes, { first: [] }))
+    createRoot(document.getElementById('root')).render(lists)`))
+  await shows(t, page, 'li', ['milk', 'first', 'milk', 'first'])
+  app.websock.broadcast('first', { id: 1, text: 'tea' })
+  await shows(t, page, 'li', ['tea', 'first', 'tea', 'first'])
+})
+
+for (const [name, script] of Object.entries(ROOM_PAGES)) {
+  void t.test(`the ${name} component shows an edit, a new room and an end`, { skip }, async (t) => {
+    const { app, port, loading } = await serveRooms(t)
+    const { page, problems } = await openWithServer(t, port, await bundle(script))
+    await shows(t, page, 'p, li', ['live', 'milk', 'first'])
+    app.websock.broadcast('first', { id: 1, text: 'tea' })
+    await shows(t, page, 'p, li', ['live', 'tea', 'first'])
+
+    await page.evaluate('enter("second")')
+    await shows(t, page, 'p, li', ['joining'])
+    loading.open()
+    await shows(t, page, 'p, li', ['live', 'milk', 'second'])
+
+    app.websock.endJoins('second')
+    await shows(t, page, 'p, li', ['ended', 'milk', 'second'])
+    t.strictSame(problems, [])
   })
 }
