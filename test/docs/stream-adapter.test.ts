@@ -136,7 +136,7 @@ test('a piped process ends when its client leaves, or at a shutdown', async (t, 
 
 test('a library that only writes can do without the grace period', async (t, listen) => {
   const [, line] = /only writes, .+ `(.+)`/.exec(readPage(PAGE))!
-  const adapter = ADAPTER.replace(/const gracePeriodMs.+unref\(\)/s, line!)
+  const adapter = ADAPTER.replace(/const gracePeriodMs.+clearTimeout\(timer\)\)/s, line!)
   const { stream, sendAndLeave, logs } = await startConnected(t, listen, adapter)
   const outcome = outcomeOf(new PassThrough(), stream)
   await sendAndLeave('unread')
