@@ -4,7 +4,8 @@ import t from 'tap'
 import { linksOf, PACKED_PAGES, readPage, RECIPES, ROOT } from './pages.ts'
 
 void t.test('links lead to existing files and headings', async (t) => {
-  const broken = [...PACKED_PAGES, 'CONTRIBUTING.md'].flatMap((page) => linksOf(page)
+  const pages = [...PACKED_PAGES, 'CONTRIBUTING.md', 'RELEASING.md']
+  const broken = pages.flatMap((page) => linksOf(page)
     .filter(({ path, anchor }) => !exists(path, anchor))
     .map(({ path, anchor }) => `${page}: ${path}#${anchor}`))
   t.strictSame(broken, [])

@@ -14,8 +14,9 @@ const GENERATED = /^dist\/|\.d\.ts$/
 const sources = readdirSync(join(ROOT, 'src'), { recursive: true, encoding: 'utf8' })
   .map((name) => `src/${name.replaceAll('\\', '/')}`)
 
-void t.test('each source path in the READMEs of src and in CONTRIBUTING exists', async (t) => {
-  const documents = ['CONTRIBUTING.md', ...sources.filter((file) => file.endsWith('.md'))]
+void t.test('each source path in the documents for maintainers exists', async (t) => {
+  const readmes = sources.filter((file) => file.endsWith('.md'))
+  const documents = ['CONTRIBUTING.md', 'RELEASING.md', ...readmes]
   t.ok(documents.length > 20, 'documents are found')
   t.strictSame(documents.flatMap((file) => findMissing(file, read(file))), [])
 })
