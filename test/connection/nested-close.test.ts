@@ -59,6 +59,7 @@ async function start (t: Test, listener: 'task' | 'join', terminate: () => unkno
     }
   })
   const { app } = await startUntyped(t, {
+    schema: { websocket: { send: {} } },
     websocketHandler: { init (_args, context) { ws = context }, procedures: { room }, terminate }
   })
   const client = await connectManually(t, app)
