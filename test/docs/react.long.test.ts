@@ -232,7 +232,7 @@ async function serveRooms (t: Test) {
   return { ...server, loading }
 }
 
-void t.test('an edited note keeps its place in the React components', { skip }, async (t) => {
+void t.test('the React components show an edit in place, and an end', { skip }, async (t) => {
   const { app, port } = await serveRooms(t)
   const { page } = await openWithServer(t, port, await bundle(`
     import { createElement as h } from 'react'
@@ -243,7 +243,10 @@ void t.test('an edited note keeps its place in the React components', { skip }, 
     createRoot(document.getElementById('root')).render(lists)`))
   await shows(t, page, 'li', ['milk', 'first', 'milk', 'first'])
   app.websock.broadcast('first', { id: 1, text: 'tea' })
-  await shows(t, page, 'li', ['tea', 'first', 'tea', 'first'])
+  await shows(t, page, 'p, li', ['tea', 'first', 'tea', 'first'])
+
+  app.websock.endJoins('first')
+  await shows(t, page, 'p', Array(2).fill('These notes may be out of date.'))
 })
 
 for (const [name, script] of Object.entries(ROOM_PAGES)) {
