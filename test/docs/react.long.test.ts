@@ -245,7 +245,7 @@ void t.test('the React components show an edit in place, and an end', { skip }, 
   app.websock.broadcast('first', { id: 1, text: 'tea' })
   await shows(t, page, 'p, li', ['tea', 'first', 'tea', 'first'])
 
-  app.websock.endJoins('first')
+  await app.websock.endJoins('first')
   await shows(t, page, 'p', Array(2).fill('These notes may be out of date.'))
 })
 
@@ -262,7 +262,7 @@ for (const [name, script] of Object.entries(ROOM_PAGES)) {
     loading.open()
     await shows(t, page, 'p, li', ['live', 'milk', 'second'])
 
-    app.websock.endJoins('second')
+    await app.websock.endJoins('second')
     await shows(t, page, 'p, li', ['ended', 'milk', 'second'])
     t.strictSame(problems, [])
   })
