@@ -39,7 +39,7 @@ async function startPair (t: Test, clock: FrozenClock) {
 }
 
 for (const count of [2, 3]) {
-  exactTest(`${count} nodes whose reloads always lose publications settle`, async (t, clock) => {
+  exactTest(`${count} nodes whose reloads always lose publications back off`, async (t, clock) => {
     const network = new MemoryNetwork()
     const nodes: Array<Awaited<ReturnType<typeof startRejected>>> = []
     while (nodes.length < count) {
@@ -55,11 +55,12 @@ for (const count of [2, 3]) {
     t.strictSame(readGaps(), settled)
 
     nodes[0]!.lose()
-    t.equal(await clock.runUntil(() => nodes[1]!.gaps > settled[1]!), 1_000, 'a new loss counts')
+    await clock.advance(6_000)
+    t.equal(nodes[1]!.gaps, settled[1]! + 1, 'a new loss is reported in the next round')
   })
 }
 
-exactTest('the last of unrelated losses that look like a loop is reported', async (t, clock) => {
+exactTest('unrelated losses that look like a loop are reported late', async (t, clock) => {
   const nodes = await startPair(t, clock)
   for (const round of countUp(6)) {
     nodes[round % 2]!.lose()
@@ -68,6 +69,11 @@ exactTest('the last of unrelated losses that look like a loop is reported', asyn
   t.strictSame(nodes.map(({ gaps }) => gaps), [2, 3])
   await clock.advance(60_000)
   t.strictSame(nodes.map(({ gaps }) => gaps), [3, 3])
+  nodes[0].lose()
+  await clock.advance(115_000)
+  t.equal(nodes[1].gaps, 3)
+  await clock.advance(15_000)
+  t.equal(nodes[1].gaps, 4)
 })
 
 for (const [what, pauseMs, how, expected] of [
