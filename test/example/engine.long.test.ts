@@ -20,3 +20,11 @@ void t.test('the NATS engine reconnects after its login was rejected twice', {
   await node.isUp(1)
   t.strictSame(node.turns, ['up', 'down', 'up'])
 })
+
+void t.test('the start fails if NATS rejects the first login', {
+  skip: skipWithout('nats-server')
+}, async (t) => {
+  const { port } = await startNats(t, ['--auth', 'secret'])
+  const { app } = buildApp(t)
+  await t.rejects(openEngine(app, { NATS_URL: `127.0.0.1:${port}` }), /Authorization Violation/)
+})
