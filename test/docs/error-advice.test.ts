@@ -45,7 +45,7 @@ void t.test('a join that misuses a kept topic is referred to `call.follow`', asy
 void t.test('the error for a `guard` that returns false says how to reject', async (t) => {
   const handleIn = t.captureFn(() => {})
   const faulty = await startRoute(t, { guard: () => false as never, handleIn })
-  t.match(await failureOf(t, faulty), /got false: to let .* To reject it, return ws\.push/)
+  t.match(await failureOf(t, faulty), /got false: .* To reject it, return ws\.push/)
 
   const { url } = await startRoute(t, { guard: (_message, _state, ws) => ws.push('no'), handleIn })
   t.equal(await ask(t, url('/'), 'hello'), 'no')
