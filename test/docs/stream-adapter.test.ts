@@ -259,6 +259,15 @@ for (const [rest, messages] of [['more input', ['b']], ['the end of its input', 
   })
 }
 
+test('the end of the grace period fails a paused readline', async (t, listen, clock) => {
+  const { stream, sendAndLeave } = await startConnected(t, listen)
+  const errors: string[] = []
+  createInterface({ input: stream }).pause().on('error', ({ message }) => errors.push(message))
+  await sendAndLeave('unread\n')
+  await clock.advance(GRACE_PERIOD_MS)
+  t.strictSame(errors, ['The grace period has ended'])
+})
+
 test('a longer grace period lets that transform finish', async (t, listen, clock) => {
   const adapter = ADAPTER.replace(/gracePeriodMs = \d+/, '$& * 3')
   const { stream, sendAndLeave, logs } = await startConnected(t, listen, adapter)
