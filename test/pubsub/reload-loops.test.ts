@@ -2,6 +2,7 @@
 import type { Test } from 'tap'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { countUp } from '../../src/testing/engines/node.ts'
+import { startEngine } from '../helpers/engines.ts'
 import { exactTest, type FrozenClock } from './frozen-clock.ts'
 import { startViewNode } from './live-views.ts'
 import { createEngine, reject } from './lossy-nodes.ts'
@@ -74,6 +75,14 @@ exactTest('unrelated losses that look like a loop are reported late', async (t, 
   t.equal(nodes[1].gaps, 3)
   await clock.advance(15_000)
   t.equal(nodes[1].gaps, 4)
+})
+
+exactTest('a long loop delays a gap by at most five minutes', async (t, clock) => {
+  const network = new MemoryNetwork()
+  const node = await startRejected(t, clock, network)
+  const { engine } = await startEngine(t, network.createEngine())
+  await engine.publish('p', Buffer.from('\x01\x0a\0\x04peer\0\r{"topics":["a"],"hops":100}'))
+  t.equal(await clock.runUntil(() => node.gaps === 1, 310_000), 300_000)
 })
 
 for (const [what, pauseMs, how, expected] of [
