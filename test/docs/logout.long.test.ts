@@ -25,8 +25,6 @@ const LOGIN_PAGE = `
   <button id="log-out">Log out</button><p role="alert"></p>`
 
 void t.test('the Back button', { skip: skipWithout('chromium'), timeout: 280_000 }, async (t) => {
-  const tab = await openTab(t)
-
   for (const [page, name, setup] of MODULES) {
     await t.test(`${name} hides the previous user's page, and drops its queue`, async (t) => {
       const { code } = transformSync(findCodeBlock(page, name), { loader: 'tsx' })
@@ -44,7 +42,7 @@ void t.test('the Back button', { skip: skipWithout('chromium'), timeout: 280_000
         })
       })
 
-      await tab.open(http('/'))
+      const tab = await openTab(t, http('/'))
       await tab.until('client.getSnapshot().status === "open"')
       await tab.run(`
         document.addEventListener('freeze', () => client.send('draft of the previous user'))
@@ -68,7 +66,7 @@ void t.test('the Back button', { skip: skipWithout('chromium'), timeout: 280_000
       options: { secret: 'a secret of more than 32 characters', checkPassword: async () => true },
       prepare: servePage(LOGIN_PAGE, script)
     })
-    await tab.open(http('/'))
+    const tab = await openTab(t, http('/'))
     await tab.click('Log in')
     await tab.until('document.forms[0].hidden')
     await tab.openSecondPage()
@@ -84,7 +82,7 @@ void t.test('the Back button', { skip: skipWithout('chromium'), timeout: 280_000
   const example = await startExample(t)
   for (const [path, content] of APPS) {
     await t.test(`${path} restores a page only while its user is logged in`, async (t) => {
-      await tab.open(example.http(path))
+      const tab = await openTab(t, example.http(path))
       await tab.click('Ann')
       await tab.until(`document.querySelector('${content}') !== null`)
       await tab.openSecondPage()
@@ -98,8 +96,8 @@ void t.test('the Back button', { skip: skipWithout('chromium'), timeout: 280_000
   }
 })
 
-async function openTab (t: Test) {
-  const { page, run } = await visit(t, 'about:blank')
+async function openTab (t: Test, url: string) {
+  const { page, run } = await visit(t, url)
 
   async function read (expression: string): Promise<unknown> {
     const { result } = await run(expression) as { result: { value?: unknown } }
@@ -111,11 +109,6 @@ async function openTab (t: Test) {
     // A read can fail during a navigation. If that lasts, the timeout reports the error.
     const ask = async () => ({ condition, value: await read(expression).catch(String) })
     await untilAnswered(ask, ({ value }) => value === true, 60_000)
-  }
-
-  async function open (url: string): Promise<void> {
-    await run(`location.assign('${url}')`)
-    await until(`location.href.startsWith('${url}')`)
   }
 
   async function click (label: string): Promise<void> {
@@ -132,7 +125,8 @@ async function openTab (t: Test) {
       addEventListener('pageshow', () => {
         sessionStorage.restored = document.body.checkVisibility() ? 'visible' : 'hidden'
       })`)
-    await open(`${await read('location.origin + location.pathname')}?second`)
+    await run('location.assign("?second")')
+    await until('location.search === "?second"')
   }
 
   /** Resolves with how the first page was restored. Rejects if it was not in the cache. */
@@ -143,5 +137,5 @@ async function openTab (t: Test) {
   }
 
   const cookies = () => page.context().cookies()
-  return { run, read, until, open, click, openSecondPage, goBack, cookies }
+  return { run, read, until, click, openSecondPage, goBack, cookies }
 }
