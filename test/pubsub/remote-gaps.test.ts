@@ -28,6 +28,38 @@ exactTest('without the option, a loss calls nothing and logs one warning', async
   t.equal(await client.next(), 'later')
 })
 
+for (const remoteGaps of [false, true]) {
+  exactTest(`logs a handleGap getter that throws, remoteGaps: ${remoteGaps}`, async (t, clock) => {
+    const { writer, reader, lose } = await start(t, clock, { remoteGaps })
+    const infos: unknown[] = []
+    reader.websock.subscribe('a', {
+      handleInfo (info) { infos.push(info) },
+      get handleGap (): never { throw new Error('not mocked') }
+    })
+    lose('a')
+    await clock.advance(6_000)
+    writer.websock.publish('a', 'later')
+    await clock.advance(1_000)
+    t.strictSame(infos, ['later'])
+    t.strictSame(reader.logs.map(({ msg, err }) => [msg, err?.message]), [
+      ['a listener of a topic failed', 'not mocked']
+    ])
+  })
+}
+
+exactTest('a closed app starts no timer for a delayed gap', async (t, clock) => {
+  const { network, writer, reader } = await start(t, clock, ENABLED)
+  const { engine } = await startEngine(t, network.createEngine())
+  reader.websock.subscribe('a', { handleGap () { t.fail('the gap is not due') } })
+  await engine.publish('p', Buffer.from('\x01\x0a\0\x04peer\0\r{"topics":["a"],"hops":100}'))
+  await clock.advance(10_000)
+  await clock.runUntilSettled(Promise.all([writer.app.close(), reader.app.close()]))
+
+  const timers = t.capture(globalThis, 'setTimeout', setTimeout)
+  await clock.advance(310_000)
+  t.equal(timers().length, 0)
+})
+
 for (const [what, count] of [['their topic', 0], ['all topics', 10_001]] as const) {
   exactTest(`connections reload 50 at a time when a node announces ${what}`, async (t, clock) => {
     // The sender needs no option.
