@@ -8,15 +8,17 @@ import { createInterface } from 'node:readline'
 import t, { type Test } from 'tap'
 import { WebSocket } from 'ws'
 import websock from '../../src/index.ts'
+import { findCodeBlock } from '../example/helpers.ts'
 import { findFreePort } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { connect, type Client } from '../helpers/client.ts'
-import { buildApp, startServer } from '../helpers/server.ts'
+import { buildApp, echo, startRoute, startServer } from '../helpers/server.ts'
 import { isRefused } from '../helpers/tcp.ts'
 import { gate, until } from '../helpers/until.ts'
 import { readPage, ROOT } from './pages.ts'
 
-const page = readPage('docs/deployment/reverse-proxies.md')
+const PAGE = 'docs/deployment/reverse-proxies.md'
+const page = readPage(PAGE)
 
 const CLIENTS = 30
 /** The test decides when a shutdown ends, so no timeout may. */
@@ -32,7 +34,8 @@ const PROXIES: readonly Proxy[] = [
   {
     name: 'nginx',
     wrap: (config, folder) =>
-      `pid ${folder}/pid; error_log stderr crit; daemon off; master_process off; events {}
+      `pid ${folder}/pid; error_log stderr crit; daemon off; master_process off;
+      ${findCodeBlock(PAGE, 'worker_connections')}
       http { access_log off; client_body_temp_path ${folder}; proxy_temp_path ${folder};
       fastcgi_temp_path ${folder}; uwsgi_temp_path ${folder}; scgi_temp_path ${folder};
       ${config} }`,
@@ -61,6 +64,15 @@ for (const proxy of PROXIES) {
     await t.rejects(connect(t, url, { origin: 'http://evil.example' }), { message: /403/ })
     await server.app.close()
     t.equal((await client.closed).code, 1012)
+  })
+
+  void t.test(`${name} holds hundreds of WebSockets`, { skip: skipWithout(name) }, async (t) => {
+    const server = await startRoute(t, echo)
+    const port = await startProxy(t, proxy, [server.port, server.port])
+
+    // With Debian's settings, a worker of nginx is full at 383.
+    for (let count = 0; count < 450; count++) await connect(t, `ws://127.0.0.1:${port}/`)
+    t.equal(server.app.websock.connections.size, 450)
   })
 
   void t.test(`clients behind ${name} survive a rolling restart`, {

@@ -23,7 +23,7 @@ export function filesByStep (page: string, library: Library): Array<Map<string, 
 }
 
 /** Applies hunks that are separated by `@@`. Throws unless each fits in exactly one place. */
-function applyDiff (source: string, diff: string): string {
+export function applyDiff (source: string, diff: string): string {
   let result = `\n${source}`
   for (const hunk of diff.split('@@\n')) {
     const lines = hunk.trimEnd().split('\n')

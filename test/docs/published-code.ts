@@ -1,0 +1,52 @@
+import { compileFunction } from 'node:vm'
+import { transformSync } from 'esbuild'
+import { findCodeBlock } from '../example/helpers.ts'
+import { readPage } from './pages.ts'
+import { runBlock } from './run-block.ts'
+import { applyDiff, type Library } from './tutorial-steps.ts'
+
+/** Returns the options with which a block of a page registers the plugin. */
+export async function readPluginOptions (page: string, marker: string): Promise<any> {
+  let options
+  const app = { register (_plugin: unknown, given: object) { options = given } }
+  await runBlock(page, marker, { app, websock: undefined })
+  return options
+}
+
+export function readChecklist (): Promise<any> {
+  return readPluginOptions('deployment/security', 'checkOrigin')
+}
+
+/** Returns the options of the GET route that a block of a page declares. */
+export async function readRoute (page: string, marker: string): Promise<any> {
+  let route
+  const app = { register () {}, get (_path: string, given: object) { route = given } }
+  await runBlock(page, marker, { app, websock: undefined })
+  return route
+}
+
+/** Returns the topic that "Sending to one user" suggests. */
+export function inboxOf (user: string): string {
+  const page = readPage('docs/guides/broadcasting.md')
+  const [, example] = /a topic of that user, such as `(.*?)`/.exec(page)!
+  return example!.replace('42', user)
+}
+
+/** Returns the source of the cookie recipe, with the changes that its page lists for zod. */
+export function readCookieRecipe (library: Library): string {
+  const source = readPage('example/recipes/auth.ts')
+  if (library === 'typebox') return source
+  return applyDiff(source, findCodeBlock('example/recipes/login.md', 'FastifyPluginAsyncZod'))
+}
+
+/** Returns the exports of a TypeScript module. It can import the built package, and `siblings`. */
+export function loadModule (source: string, siblings = new Map<string, string>()): any {
+  function load (name: string): unknown {
+    const sibling = siblings.get(name.replace(/^\.\/(.*)\.js$/, '$1.ts'))
+    return sibling === undefined ? require(name) : loadModule(sibling, siblings)
+  }
+  const { code } = transformSync(source, { loader: 'ts', format: 'cjs' })
+  const loaded = { exports: {} }
+  compileFunction(code, ['module', 'require'])(loaded, load)
+  return loaded.exports
+}
