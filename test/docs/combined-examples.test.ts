@@ -1,0 +1,120 @@
+import type { FastifyRequest } from 'fastify'
+import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
+import t from 'tap'
+import { z } from 'zod'
+import { createCaller } from '../../src/index.ts'
+import { apiOf, joinRoom, loadPlugin, openClient } from '../example/helpers.ts'
+import { connect } from '../helpers/client.ts'
+import { buildApp, listen, startServer, type App, type Teardown } from '../helpers/server.ts'
+import { until } from '../helpers/until.ts'
+import { readPage } from './pages.ts'
+import { procedure } from './procedure-blocks.ts'
+import { loadModule, readCookieRecipe } from './published-code.ts'
+import { runBlock } from './run-block.ts'
+
+const AUTH_OPTIONS = { secret: 'secret', checkPassword: async () => true }
+const LOGIN = { method: 'POST', body: { name: 'ann', password: 'right' } } as const
+
+for (const prefix of ['', '/api', '/api/']) {
+  void t.test(`the console's hook protects only the console under '${prefix}'`, async (t) => {
+    const isStaff = async (request: FastifyRequest) => request.headers.authorization === 'staff'
+    const verifyToken = async (sub: string) => ({ sub, exp: Date.now() / 1000 + 3600 })
+    const { app, url } = await startWithRecipes(t, (root) => root.register(async (app) => {
+      await app.register(require('fastify-websock/asyncapi').asyncapi, { routePrefix: '/docs' })
+      await runBlock('guides/asyncapi', 'isStaff', { app, isStaff })
+      await app.register(loadPlugin('recipes/auth'), AUTH_OPTIONS)
+      await app.register(loadPlugin('recipes/token-auth'), { verifyToken })
+      app.get('/docs-archive', async () => 'public')
+    }, { prefix }))
+    const base = prefix.replace(/\/$/, '')
+    const statusOf = async (path: string, request = {}) =>
+      (await app.inject({ url: base + path, ...request })).statusCode
+
+    for (const path of ['/docs', '/docs/', '/docs/json', '/docs/yaml', '/%64ocs/json']) {
+      t.equal(await statusOf(path), 401, path)
+      t.equal(await statusOf(path, { headers: { authorization: 'staff' } }), 200, path)
+    }
+    t.equal(await statusOf('/login', LOGIN), 204)
+    t.equal(await statusOf('/docs-archive'), 200)
+    t.equal(await statusOf('/missing'), 404)
+    const client = openClient(t, url(`${base}/ws/token`))
+    client.answer('authenticate', () => ({ token: 'ann' }))
+    t.equal(await apiOf(client).whoami(), 'ann')
+  })
+}
+
+void t.test('the cookie recipe works with its changes for zod', async (t) => {
+  const { app, url } = await startWithRecipes(t, async (app) => {
+    useZod(app)
+    await app.register(loadModule(readCookieRecipe('zod')).auth, AUTH_OPTIONS)
+  })
+  const { cookies } = await app.inject({ url: '/login', ...LOGIN })
+  const headers = { cookie: `token=${cookies[0]!.value}` }
+  const ann = await connect(t, url('/ws/me?user=ann'), { headers })
+
+  t.strictSame(await ann.askJson({ $call: 'whoami', ref: '1' }), { $reply: '1', result: 'ann' })
+})
+
+void t.test('without those changes, an app with zod does not start', async (t) => {
+  await t.rejects(startWithRecipes(t, async (app) => {
+    useZod(app)
+    await app.register(loadPlugin('recipes/auth'), AUTH_OPTIONS)
+  }), { message: /whoami/ })
+})
+
+void t.test('ending a room removes the members who follow its history', async (t) => {
+  const recipe = readPage('example/recipes/end-room.ts')
+  const withHistory = recipe.replace(
+    /call\.subscribe\((.*)\)/, 'call.follow(topic($1, { keep: { messages: 500, ms: 60_000 } }))'
+  )
+  t.not(withHistory, recipe)
+  const { endRoom } = loadModule(`import { topic } from 'fastify-websock'\n${withHistory}`)
+  const { app, url } = await startWithRecipes(t, async (app) => {
+    await app.register(endRoom, { endedRooms: new Set() })
+  })
+  const room = await joinRoom(openClient(t, url('/ws/meetings')), { room: 'a' })
+
+  await app.inject({ method: 'DELETE', url: '/rooms/a' })
+  await until(() => room.errors.length > 0)
+  t.match(room.errors[0], { statusCode: 410, code: 'ROOM_ENDED' })
+})
+
+void t.test('a REST retry stores its order once', async (t) => {
+  const orders = new Map<string, { orderId: number }>()
+  async function orderOnce (user: string, ref: string) {
+    const key = JSON.stringify([user, ref])
+    if (!orders.has(key)) orders.set(key, { orderId: orders.size + 1 })
+    return orders.get(key)
+  }
+  const { app } = await startServer(t, async (app) => {
+    useZod(app)
+    await runBlock('guides/server-side-calls', 'idempotency-key', {
+      app, z, procedure, createCaller, db: { orderOnce }, authenticate: (cookie: string) => cookie
+    })
+  })
+  const order = (cookie: string, key: string) => app.inject({
+    method: 'POST',
+    url: '/orders',
+    headers: { cookie, 'idempotency-key': key },
+    body: { item: 'book' }
+  })
+
+  t.strictSame((await order('ann', 'first')).json(), { orderId: 1 })
+  t.strictSame((await order('ann', 'first')).json(), { orderId: 1 })
+  t.strictSame((await order('ann', 'second')).json(), { orderId: 2 })
+  t.strictSame((await order('bob', 'first')).json(), { orderId: 3 })
+  t.equal((await order('ann', 'x'.repeat(65))).statusCode, 400)
+})
+
+/** Starts a server with the built package, which the recipes import. */
+async function startWithRecipes (t: Teardown, addRoutes: (app: App) => unknown) {
+  const { app } = buildApp(t)
+  await app.register(require('fastify-websock'))
+  await addRoutes(app)
+  return listen(app)
+}
+
+function useZod (app: App): void {
+  app.setValidatorCompiler(validatorCompiler)
+  app.setSerializerCompiler(serializerCompiler)
+}
