@@ -94,7 +94,7 @@ async function countStale (t: Test, clock: FrozenClock, remoteGaps: boolean): Pr
     }
     await clock.advance(SETTLE_MS)
     await Promise.all(changes)
-    for (const id of LOTS) nodes[0]!.app.websock.broadcast(`lot ${id}`, MARKER)
+    for (const id of LOTS) nodes[0]!.app.websock.broadcast(`price ${id}`, MARKER)
     await until(() => screens.every(({ markers }) => markers === round))
     for (const { id, title } of screens) {
       if (title !== `Price: ${store.rows.get(id)!.price}`) stale++

@@ -1,0 +1,48 @@
+import { readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { PACKED_PAGES, readPage, RECIPES, ROOT } from './pages.ts'
+import { inboxOf } from './published-code.ts'
+
+// Readers copy several examples into one app, where all routes share the names of topics.
+
+/** A literal name in a call that accepts a topic, and the start of a `keep` option after it. */
+const TOPIC = new RegExp(
+  '(?:\\btopic(?:<.*>)?|\\.(?:subscribe|broadcast|publish|track|revoke|revokeOn))' +
+  '\\([\'`](?<name>[^\'`]+)[\'`](?<keep>, \\{\\s+keep)?',
+  'g'
+)
+
+const SHARED = {
+  // These have the same messages.
+  'access *': ['docs/reference/procedures.md', 'docs/reference/server-api.md'],
+  'inbox *': ['docs/guides/broadcasting.md', 'example/recipes/workers.md'],
+  'orders, with history': ['example/recipes/outbox.ts', 'example/recipes/postgres-orders.ts'],
+  // These are alternatives, as their README says. A new name would lose the stored history.
+  'room *, with history': ['example/recipes/away.ts', 'example/recipes/message-history.ts']
+}
+
+void t.test('examples share no topic by accident', async (t) => {
+  const recipes = readdirSync(join(ROOT, RECIPES))
+    .filter((name) => name.endsWith('.ts'))
+    .map((name) => `${RECIPES}/${name}`)
+  const pages = PACKED_PAGES.filter((page) => !['CHANGELOG.md', 'UPGRADING.md'].includes(page))
+
+  const filesByTopic = new Map([[inboxOf('*'), ['docs/guides/broadcasting.md']]])
+  for (const file of [...pages, ...recipes]) {
+    for (const topic of topicsOf(file)) {
+      filesByTopic.set(topic, [...filesByTopic.get(topic) ?? [], file].sort())
+    }
+  }
+
+  const shared = [...filesByTopic].filter(([, files]) => files.length > 1)
+  t.strictSame(Object.fromEntries(shared), SHARED)
+})
+
+/** Whatever follows the first word of a name can be an id, so it becomes `*`. */
+function topicsOf (file: string): Set<string> {
+  return new Set([...readPage(file).matchAll(TOPIC)].map(({ groups }) => {
+    const pattern = groups!['name']!.replace(/ .*/, ' *')
+    return groups!['keep'] === undefined ? pattern : `${pattern}, with history`
+  }))
+}
