@@ -59,9 +59,8 @@ void t.test('the code of the PostgreSQL guide', { skip: skipWithout('postgres') 
   await t.test('broadcasts in the transaction that the page shows', async (t) => {
     const pool = await createOrders(t)
     await checkUpdates(t, pool, async (id, status) => {
-      const client = await pool.connect()
-      const scope = { client, id, status, encodeBroadcast, orders: withPg.orders }
-      await runBlock('deployment/postgresql', 'ROLLBACK', scope).finally(() => client.release())
+      const scope = { pool, id, status, encodeBroadcast, orders: withPg.orders }
+      await runBlock('deployment/postgresql', 'ROLLBACK', scope)
     })
   })
 
