@@ -50,12 +50,14 @@ export class AnswerWriter {
     if (wasStarted) {
       return this.endIfAbandoned(id)
     }
-    const { websock } = this.#app
+    const { websock, log } = this.#app
     websock.track(writerOf(id), 'asked')
-    void this.#write(id, prompt).then(() => {
-      // On an engine without history, the entry is the only record of a finished answer.
-      setTimeout(() => websock.untrack(writerOf(id), 'asked'), KEEP.ms).unref()
-    })
+    this.#write(id, prompt)
+      .catch((error: unknown) => log.error(error))
+      .finally(() => {
+        // On an engine without history, the entry is the only record of a finished answer.
+        setTimeout(() => websock.untrack(writerOf(id), 'asked'), KEEP.ms).unref()
+      })
   }
 
   /** Marks an answer as failed if its process is gone. A finished answer is not affected. */

@@ -311,6 +311,50 @@ test('an idle stream is destroyed without a warning', async (t, listen, clock) =
   t.strictSame([stream.destroyed, logs], [true, []])
 })
 
+// ── a `serve` that rejects
+
+test('a rejection is logged, and closes only its connection with 1011', async (t, listen) => {
+  const { url, logs } = await start(t, listen, async (stream) => {
+    for await (const line of createInterface({ input: stream })) {
+      if (line === 'invalid') throw new Error('an invalid line')
+      stream.write('saved')
+    }
+  })
+  const [failing, other] = [await connect(t, url), await connect(t, url)]
+  failing.send('invalid\n')
+  t.equal((await failing.closed).code, 1011)
+  other.send('valid\n')
+  t.equal(String(await other.next()), 'saved')
+  t.strictSame(logs.map(({ msg }) => msg), ['an invalid line'])
+})
+
+test('a rejection after the end of the stream loses no output', async (t, listen) => {
+  const { url, logs } = await start(t, listen, async (stream) => {
+    for (let chunks = 0; chunks < 8; chunks++) stream.write(CHUNK)
+    stream.end()
+    throw new Error('the cleanup has failed')
+  })
+  const client = await connect(t, url)
+  t.strictSame([(await client.closed).code, client.received.length], [1000, 8])
+  t.strictSame(logs.map(({ msg }) => msg), ['the cleanup has failed'])
+})
+
+test('a rejection at the end of the grace period is logged', async (t, listen, clock) => {
+  const disk = gate()
+  const { url, logs, untilAllClosed } = await start(t, listen, async (stream) => {
+    await disk.opened
+    await stream.toArray()
+  })
+  const client = await connect(t, url)
+  client.send('unread')
+  client.close(1000)
+  await untilAllClosed()
+  await clock.advance(GRACE_PERIOD_MS)
+  disk.open()
+  await turns()
+  t.strictSame(logs.map(({ msg }) => msg), [STILL_IN_USE, 'The grace period has ended'])
+})
+
 // ── aedes
 
 const publish = (payload: string | Buffer): Buffer =>

@@ -3,7 +3,7 @@ import { mock } from 'node:test'
 import t from 'tap'
 import { connect, type Client } from '../helpers/client.ts'
 import type { Teardown, TestServer } from '../helpers/server.ts'
-import { gate } from '../helpers/until.ts'
+import { gate, until } from '../helpers/until.ts'
 import { createNetwork, startPlugin } from './helpers.ts'
 
 type Confirm = (text: string) => Promise<boolean>
@@ -200,4 +200,12 @@ void t.test('approval: no decision within 30 minutes is a denial', async (t) => 
 
   t.equal(await decision, false)
   t.match(sent, [{ event: 'question' }, { event: 'decided', allow: false }])
+})
+
+void t.test('logs the error if the writer cannot end an answer', async (t) => {
+  const node = await createCluster(t, countToTwo).startNode()
+  t.capture(node.app.websock, 'broadcast', () => { throw new Error('unsendable') })
+  await visit(t, node)
+  await until(() => node.logs.length === 2)
+  t.strictSame(node.logs.map(({ msg }) => msg), ['unsendable', 'unsendable'])
 })

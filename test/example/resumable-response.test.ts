@@ -31,8 +31,8 @@ function createCluster (t: Teardown, generate: (signal: AbortSignal) => AsyncIte
   return cluster
 }
 
-function visit (t: Teardown, node: TestServer): Promise<Room> {
-  return joinRoom(openClient(t, node.url('/ws/responses')), { id: ID, prompt: 'hi' }, 'respond')
+function visit (t: Teardown, node: TestServer, id = ID): Promise<Room> {
+  return joinRoom(openClient(t, node.url('/ws/responses')), { id, prompt: 'hi' }, 'respond')
 }
 
 async function readToEnd ({ messages }: Room): Promise<unknown[]> {
@@ -95,4 +95,32 @@ void t.test('fails a response whose model ends without an error at the timeout',
   await until(() => page.messages.length === 1)
   timeout.abort()
   t.strictSame(await readToEnd(page), [text('one'), end(true)])
+})
+
+void t.test('rejects an invalid id before it claims it or runs the model', async (t) => {
+  const cluster = createCluster(t, async function * () { yield 'one' })
+  const node = await cluster.startNode()
+  const id = 'plans for my party 🎉'
+  const { errors } = await visit(t, node, id.slice(0, -1))
+  t.hasStrict(errors[0], { statusCode: 400 })
+  t.strictSame([cluster.deadlines.size, cluster.runs], [0, 0])
+  t.strictSame(await readToEnd(await visit(t, node, id)), [text('one'), end(false)])
+})
+
+void t.test('logs the error if the writer cannot end a response', async (t) => {
+  const node = await createCluster(t, async function * () { yield 'one' }).startNode()
+  t.capture(node.app.websock, 'broadcast', () => { throw new Error('unsendable') })
+  await visit(t, node)
+  await until(() => node.logs.length === 2)
+  t.strictSame(node.logs.map(({ msg }) => msg), ['unsendable', 'unsendable'])
+})
+
+void t.test('logs the error if a response cannot be ended at its deadline', async (t) => {
+  const cluster = createCluster(t, async function * () { yield 'one' })
+  const node = await cluster.startNode()
+  t.capture(node.app.websock, 'broadcast', () => { throw new Error('unsendable') })
+  cluster.deadlines.set(ID, Date.now())
+  await visit(t, node)
+  await until(() => node.logs.length === 1)
+  t.strictSame(node.logs.map(({ msg }) => msg), ['unsendable'])
 })
