@@ -30,4 +30,6 @@ void t.test('the start page leads to rendered pages, whose links all work', asyn
   t.match((await app.inject('/manual/index.md')).body, /^# /, 'the Markdown keeps its URL')
   const moved = await app.inject('/read/docs/reference/upgrading-from-0.x')
   t.equal(moved.headers.location, '/read/UPGRADING#100')
+  const merged = await app.inject('/read/docs/reference/storage-formats')
+  t.equal(merged.headers.location, '/read/docs/reference/kept-topics#storage-formats')
 })
