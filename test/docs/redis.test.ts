@@ -1,21 +1,25 @@
 // Runs the close hooks, the ACL and the Sentinel settings of the page "Redis".
 import { runInThisContext } from 'node:vm'
 import { Redis } from 'ioredis'
-import { createClient, createSentinel } from 'redis'
+import { createClient, createCluster, createSentinel } from 'redis'
 import { createClient as createClient5 } from 'redis5'
 import t, { type Test } from 'tap'
 import { redisEngine } from '../../src/engines/redis-engine.ts'
+import websock from '../../src/index.ts'
 import { findCodeBlock } from '../example/helpers.ts'
 import { startRedis, type Broker } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { startEngine } from '../helpers/engines.ts'
 import { connectAdmin, REDIS_CLIENTS } from '../helpers/redis-clients.ts'
+import { startClusterNode } from '../helpers/redis-cluster.ts'
 import { addressOf, startSentinel } from '../helpers/redis-sentinel.ts'
 import { SENTINEL_CLIENTS } from '../helpers/redis-topologies.ts'
 import { LONG } from '../helpers/scale.ts'
+import { buildApp } from '../helpers/server.ts'
 import { turns, until } from '../helpers/until.ts'
 import { startWithCloseHook } from './close-hook.ts'
 import { readPage } from './pages.ts'
+import { runBlock } from './run-block.ts'
 
 /** What the tests use of either package's clients. */
 interface Client {
@@ -107,7 +111,41 @@ void t.test('the ACL is sufficient for pub/sub with a database number', options,
   }
 })
 
+void t.test('engines that differ in `sharded` exchange nothing, silently', options, async (t) => {
+  const client = createClient({ socket: addressOf(await startRedis(t)) })
+  const nodes = await Promise.all(
+    [false, true].map((sharded) => startEngine(t, redisEngine(client, { sharded })))
+  )
+  for (const node of nodes) await node.subscribe('topic')
+  for (const number of [1, 2]) {
+    for (const node of nodes) await node.publish('topic', number)
+  }
+  for (const node of nodes) {
+    await node.receives(2)
+    t.strictSame([node.numbers, node.warnings], [[1, 2], []], 'only its own publications')
+  }
+})
+
 if (LONG) {
+  void t.test('the cluster example uses only sharded channels', options, async (t) => {
+    const { port, admin } = await startClusterNode(t)
+    await admin.ask('CONFIG', 'SET', 'cluster-announce-ip', '127.0.0.1')
+    await admin.ask('CLUSTER', 'ADDSLOTSRANGE', '0', '16383')
+    const readInfo = () => admin.ask<string>('CLUSTER', 'INFO')
+    await admin.until(readInfo, (info) => info.includes('cluster_state:ok'), 30_000)
+    const { app } = buildApp(t)
+    await runBlock('deployment/redis', 'rootNodes', {
+      app,
+      websock,
+      redisEngine,
+      createCluster: () => createCluster({ rootNodes: [{ url: `redis://127.0.0.1:${port}` }] })
+    })
+    await app.ready()
+    t.equal(await app.websock.engineReady(), true)
+    t.strictSame(await admin.ask('PUBSUB', 'CHANNELS'), [])
+    t.not((await admin.ask<string[]>('PUBSUB', 'SHARDCHANNELS')).length, 0)
+  })
+
   void t.test('the Sentinel settings skip an unresponsive sentinel', options, async (t) => {
     const redis = await startRedis(t)
     const first = await startSentinel(t, redis)
