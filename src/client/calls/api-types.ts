@@ -83,7 +83,10 @@ export type StreamOptions = object & {
   readonly signal?: AbortSignal | undefined
   /** Cancels the stream if it has not ended after this time. Default: no limit. */
   readonly timeoutMs?: number | undefined
-  /** How many messages the server may send ahead of the loop: at least 1. Default: 128. */
+  /**
+   * How many messages the server may send ahead of the loop, and so per round trip: at least 1.
+   * Default: 128.
+   */
   readonly window?: number | undefined
 }
 
