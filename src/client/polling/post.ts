@@ -21,6 +21,9 @@ interface PostOptions {
  * Sends a command. Without headers of the application, that needs no CORS preflight. Resolves with
  * undefined unless the library's server has responded in full: on a network error, a timeout or a
  * proxy's own response.
+ *
+ * The body has no `Content-Type`, because a binary type would need a preflight. Firewalls with the
+ * OWASP CRS 4 rules reject such a body.
  */
 export async function post (
   { url, headers }: Endpoint,

@@ -6,7 +6,8 @@ import { buildQueryKey } from './query-key.ts'
 /**
  * Returns the `queryKey` and `queryFn` of TanStack Query for a query. The key is the parts of the
  * path and then the input, so `['cards']` invalidates a whole group. With the `skipToken` of
- * TanStack Query in place of the input, the query is disabled.
+ * TanStack Query in place of the input, the query is disabled. When TanStack Query cancels the
+ * query, the server aborts `call.signal`.
  *
  * @example
  * const { data } = useQuery({ ...queryOf(api.cards.search, { boardId, text }), enabled: !!text })

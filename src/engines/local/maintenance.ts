@@ -4,7 +4,10 @@ import { sweep } from './retention.ts'
 
 const SWEEP_TICKS = 10
 
-/** The periodic work on the database: deletes expired rows, and keeps their text off the disk. */
+/**
+ * The periodic work on the database: deletes expired rows, and keeps their text off the disk.
+ * Rows that expire while no process is running stay until the next start.
+ */
 export class Maintenance {
   readonly #database: LocalDatabase
   #ticks = 0

@@ -44,6 +44,7 @@ export class HttpExchange {
       'content-type': POLLING_TYPE,
       'x-content-type-options': 'nosniff',
       'set-cookie': cookies,
+      // A proxy must not add these too: browsers reject a response that has them twice.
       ...PRINTABLE.test(origin) && {
         'access-control-allow-origin': origin,
         'access-control-allow-credentials': 'true'
