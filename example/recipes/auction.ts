@@ -13,7 +13,7 @@ const Amount = Type.Integer({ minimum: 1, maximum: 1_000_000_000 })
 const Lot = Type.Object({
   version: Type.Integer(),
   price: Type.Integer(),
-  bidder: Type.Union([Name, Type.Null()]),
+  bidder: Type.Union([Type.String(), Type.Null()]),
   /** When the lot will be sold. Null after that. */
   dueAt: Type.Union([Type.Integer(), Type.Null()])
 })

@@ -124,6 +124,18 @@ void t.test('auction: rejects low and invalid bids, and accepts a retry', option
   t.match(await bid(bob, 11), { price: 11, bidder: 'bob', version: lot.version + 1 })
 })
 
+void t.test('auction: a bidder can have the id of a real login', options, async (t) => {
+  const bidder = 'ann@example.com'
+  const { db } = await createTable(t, 'room')
+  const server = await startPlugin(t, 'recipes/auction', {
+    options: { db },
+    prepare (app) {
+      app.addHook('preHandler', async (request) => { request.query = { nick: bidder } })
+    }
+  })
+  t.hasStrict(await bid(openBidder(t, server, 'ann'), 10), { price: 10, bidder })
+})
+
 void t.test('auction: rejects a bid after the deadline', options, async (t) => {
   const server = await startAuction(t)
   const ann = openBidder(t, server, 'ann')
