@@ -5,7 +5,7 @@ import t, { type Test } from 'tap'
 import { WebSocket } from 'ws'
 import { z } from 'zod'
 import { apiOf, openClient, startPlugin } from '../example/helpers.ts'
-import { connect } from '../helpers/client.ts'
+import { connect, refused } from '../helpers/client.ts'
 import { buildApp, startRoute, startServer, type TestServer } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
 import { test } from '../pubsub/frozen-clock.ts'
@@ -60,6 +60,24 @@ for (const [name, [path, start]] of Object.entries(SESSION_ROUTES)) {
     t.strictSame(logs, [])
   })
 }
+
+void t.test("under zod's compilers, the cookie route needs its schema in zod", async (t) => {
+  const start = (scope: object) => startServer(t, async (app) => {
+    app.setValidatorCompiler(validatorCompiler)
+    app.setSerializerCompiler(serializerCompiler)
+    await app.register(jwt, { secret: SECRET })
+    await runBlock(GUIDE, 'jwtVerify', { app, ...scope })
+  })
+  const headers = await sign(t, SECRET, 3600)
+
+  const unchanged = await start({})
+  t.equal((await refused(unchanged.url('/ws?user=ann'), { headers })).status, 500)
+
+  const { app, url, logs } = await start({ Type: { Object: z.object, String: z.string } })
+  await connect(t, url('/ws?user=ann'), { headers })
+  await until(() => countAccepted(app) === 1)
+  t.strictSame(logs, [])
+})
 
 const TOKEN_ROUTES = {
   'the guide': ['/ws', (t: Test) => startTokenRoute(t, async () => undefined)],

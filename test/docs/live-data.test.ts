@@ -104,7 +104,7 @@ for (const version of VERSIONS) {
       ...tanstack,
       'fastify-websock/client': { ...websockClient, connect: () => openClient(user) }
     })
-    const ann = startSession()
+    const ann = startSession(user)
     const hook = renderHook(t, react, () => {
       const session = useContext<any>(SessionContext)
       return { session, status: useJoinStatus(session.api), title: useTitle(session.api, 1) }
@@ -113,7 +113,7 @@ for (const version of VERSIONS) {
 
     ann.client.close()
     user = 'bob'
-    const bob = startSession()
+    const bob = startSession(user)
     hook.render(bob)
     await hook.until(({ session, status, title }) => {
       return session === bob && status === 'live' && title !== undefined

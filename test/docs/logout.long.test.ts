@@ -14,7 +14,7 @@ const MODULES = [
   ['docs/guides/react.md', '[api.ts]', 'window.leave = () => loadPage("/login")'],
   ['docs/guides/react.md', '[ssr-api.ts]', 'window.leave = () => loadPage("/login")'],
   ['docs/guides/react.md', '[session.tsx]', `
-    const { client } = startSession()
+    const { client } = startSession('ann')
     window.leave = () => history.replaceState(null, '', '/login')`]
 ] as const
 
