@@ -16,7 +16,10 @@ void t.test('a handover in Firefox', options, async (t) => {
   let context: string | undefined
 
   async function closeTab (): Promise<void> {
-    if (context !== undefined) await firefox.call('browsingContext.close', { context })
+    if (context !== undefined) {
+      // Without `promptUnload`, WebDriver skips the `beforeunload` event that a user would cause.
+      await firefox.call('browsingContext.close', { context, promptUnload: true })
+    }
     context = undefined
   }
 
@@ -36,7 +39,8 @@ void t.test('a handover in Firefox', options, async (t) => {
     'a navigation': {
       leave: (tab) => tab.run('location.assign("/other")'), lastEvent: 'beforeunload'
     },
-    'closing the tab': { leave: closeTab, lastEvent: 'pagehide' }
+    // Firefox ends the connections of a tab without waiting for its `pagehide` listeners.
+    'closing the tab': { leave: closeTab, lastEvent: 'beforeunload' }
   }
 
   for (const transport of TRANSPORTS) {
