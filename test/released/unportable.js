@@ -68,6 +68,12 @@ module.exports = {
       reason: '5,900 appends race the 30 s that are left of those two minutes'
     }
   },
+  'test/example/demos.test.ts': {
+    'two processes form one chat': {
+      releases: ['0.2.0'],
+      reason: 'the order of its messages depends on how soon the nodes connect to Redis'
+    }
+  },
   'test/plugin/registration.test.ts': {
     'routes work beside a second copy of the library in the process': {
       releases: ['0.2.0', '0.3.0'],
