@@ -15,7 +15,7 @@ void t.test('logOut succeeds on a busy node', { skip: skipWithout('redis-server'
   const near = await startBusyNode(t, port, (app) => { logOut = addGuide(app, loginOf, sessions) })
   const far = await startBusyNode(t, port, (app) => addGuide(app, loginOf, sessions))
   const ann = await connect(t, far.url('/ws'))
-  await until(() => near.app.websock.presence('sessions ann').length === 1)
+  await until(() => near.app.websock.presence('user ann').length === 1)
 
   await t.resolves(logOut('ann'))
   t.strictSame(await ann.closed, { code: 4401, reason: 'logged out' })

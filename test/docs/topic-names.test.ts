@@ -13,11 +13,19 @@ const TOPIC = new RegExp(
   'g'
 )
 
+/** A name with an id, which is assigned to a variable or returned by a function. */
+const BUILT_NAME = /(?:=|=>|return) `(?<name>[a-z ]+ \$\{[^`]+)`/g
+
 const SHARED = {
   // These have the same messages.
-  'access *': ['docs/reference/procedures.md', 'docs/reference/server-api.md'],
+  'access *': [
+    'docs/guides/authorization.md', 'docs/reference/procedures.md', 'docs/reference/server-api.md'
+  ],
   'inbox *': ['docs/guides/broadcasting.md', 'example/recipes/workers.md'],
   'orders, with history': ['example/recipes/outbox.ts', 'example/recipes/postgres-orders.ts'],
+  // These share only their presence.
+  'online *': ['docs/guides/presence.md', 'docs/reference/procedures.md'],
+  'user *': ['docs/guides/kicking-clients.md', 'example/recipes/kick.ts'],
   // These are alternatives, as their README says. A new name would lose the stored history.
   'room *, with history': ['example/recipes/away.ts', 'example/recipes/message-history.ts']
 }
@@ -41,7 +49,8 @@ void t.test('examples share no topic by accident', async (t) => {
 
 /** Whatever follows the first word of a name can be an id, so it becomes `*`. */
 function topicsOf (file: string): Set<string> {
-  return new Set([...readPage(file).matchAll(TOPIC)].map(({ groups }) => {
+  const text = readPage(file)
+  return new Set([...text.matchAll(TOPIC), ...text.matchAll(BUILT_NAME)].map(({ groups }) => {
     const pattern = groups!['name']!.replace(/ .*/, ' *')
     return groups!['keep'] === undefined ? pattern : `${pattern}, with history`
   }))
