@@ -61,5 +61,7 @@ void t.test('the key of the checklist counts users, and strangers by address', a
 
   t.equal((await refused(url('/ws?user=ann'), sessionOf('ann'))).status, 429)
   t.equal((await refused(url('/public'))).status, 429)
+  const authorization = `Bearer ${app.jwt.sign({ sub: 'cleo' })}`
+  await t.resolves(connect(t, url('/public'), { headers: { authorization } }))
   await t.resolves(connect(t, url('/ws?user=bob'), sessionOf('bob')))
 })

@@ -1,4 +1,5 @@
 import type { FastifyRequest } from 'fastify'
+import fastifyPlugin from 'fastify-plugin'
 import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
 import t from 'tap'
 import { z } from 'zod'
@@ -12,17 +13,18 @@ import { procedure } from './procedure-blocks.ts'
 import { loadModule, readCookieRecipe } from './published-code.ts'
 import { runBlock } from './run-block.ts'
 
+const { asyncapi } = require('fastify-websock/asyncapi')
+
 const AUTH_OPTIONS = { secret: 'secret', checkPassword: async () => true }
 const LOGIN = { method: 'POST', body: { name: 'ann', password: 'right' } } as const
 
 for (const prefix of ['', '/api', '/api/']) {
   void t.test(`the console's hook protects only the console under '${prefix}'`, async (t) => {
-    const isStaff = async (request: FastifyRequest) => request.headers.authorization === 'staff'
+    const isStaff = (request: FastifyRequest) => request.jwtVerify().then(() => true, () => false)
     const verifyToken = async (sub: string) => ({ sub, exp: Date.now() / 1000 + 3600 })
     const { app, url } = await startWithRecipes(t, (root) => root.register(async (app) => {
-      await app.register(require('fastify-websock/asyncapi').asyncapi, { routePrefix: '/docs' })
-      await runBlock('guides/asyncapi', 'isStaff', { app, isStaff })
-      await app.register(loadPlugin('recipes/auth'), AUTH_OPTIONS)
+      await runBlock('guides/asyncapi', 'isStaff', { app, asyncapi, isStaff })
+      await app.register(fastifyPlugin(loadModule(readCookieRecipe('typebox')).auth), AUTH_OPTIONS)
       await app.register(loadPlugin('recipes/token-auth'), { verifyToken })
       app.get('/docs-archive', async () => 'public')
     }, { prefix }))
@@ -30,9 +32,12 @@ for (const prefix of ['', '/api', '/api/']) {
     const statusOf = async (path: string, request = {}) =>
       (await app.inject({ url: base + path, ...request })).statusCode
 
+    const { cookies } = await app.inject({ url: `${base}/login`, ...LOGIN })
+    const headers = { cookie: `token=${cookies[0]!.value}` }
+
     for (const path of ['/docs', '/docs/', '/docs/json', '/docs/yaml', '/%64ocs/json']) {
       t.equal(await statusOf(path), 401, path)
-      t.equal(await statusOf(path, { headers: { authorization: 'staff' } }), 200, path)
+      t.equal(await statusOf(path, { headers }), 200, path)
     }
     t.equal(await statusOf('/login', LOGIN), 204)
     t.equal(await statusOf('/docs-archive'), 200)
