@@ -4,7 +4,11 @@ import {
 import { createProcedure, topic } from 'fastify-websock'
 
 const Nick = Type.String({ maxLength: 32, default: 'guest' })
-const Said = Type.Object({ event: Type.Literal('said'), nick: Nick, text: Type.String() })
+const Said = Type.Object({
+  event: Type.Literal('said'),
+  nick: Type.String({ default: 'guest' }),
+  text: Type.String()
+})
 const Joined = Type.Object({
   event: Type.Literal('joined'),
   recovered: Type.Boolean(),

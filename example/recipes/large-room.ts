@@ -7,7 +7,7 @@ import { createProcedure, topic, type PresenceDiff } from 'fastify-websock'
 const MAX_NICKS = 50
 
 const Name = Type.String({ pattern: '^[\\w-]{1,32}$' })
-const Summary = Type.Object({ count: Type.Integer(), nicks: Type.Array(Name) })
+const Summary = Type.Object({ count: Type.Integer(), nicks: Type.Array(Type.String()) })
 
 const procedure = createProcedure<{ State: { nick: string }, TypeProvider: TypeBoxTypeProvider }>()
 

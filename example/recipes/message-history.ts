@@ -4,7 +4,7 @@ import {
 import { createProcedure, topic, withTypeProvider, type ContractOf } from 'fastify-websock'
 
 const Name = Type.String({ pattern: '^[\\w-]{1,32}$' })
-const Said = Type.Object({ nick: Name, text: Type.String() })
+const Said = Type.Object({ nick: Type.String(), text: Type.String() })
 
 const procedure = createProcedure<{ State: { nick: string }, TypeProvider: TypeBoxTypeProvider }>()
 const { defineWebsocketRoute } = withTypeProvider<TypeBoxTypeProvider>()
