@@ -1,0 +1,42 @@
+/** The channels that `ioredis` has recorded as subscribed. */
+interface SubscriptionSet {
+  del? (kind: string, channel: string | Buffer): void
+}
+
+export interface SubscriptionOwner {
+  /** Not documented. New for each socket. `subscriber` is false while it has no subscription. */
+  readonly condition?: { subscriber?: SubscriptionSet | false } | null
+}
+
+/**
+ * Calls `onUnsubscribed` for each `sunsubscribe` on the current socket of an `ioredis` client.
+ *
+ * Version 5 has no event for the notice of a moved slot: it drops the notice during a PING, and
+ * takes it for the reply to any other command. Version 6 takes it for the reply to a SUNSUBSCRIBE.
+ * But both first remove the channel from their set of subscriptions, which is observed here.
+ */
+export function observeSunsubscribes (
+  { condition }: SubscriptionOwner, onUnsubscribed: (channel: string) => void
+): void {
+  if (condition === undefined || condition === null) return
+  let subscriptions = condition.subscriber
+  // The client creates the set while it reads a packet, which may also contain the notice.
+  Object.defineProperty(condition, 'subscriber', {
+    get: () => subscriptions,
+    set (replacement: typeof subscriptions) {
+      subscriptions = replacement
+      if (replacement) observeRemovals(replacement, onUnsubscribed)
+    }
+  })
+}
+
+function observeRemovals (
+  subscriptions: SubscriptionSet, onUnsubscribed: (channel: string) => void
+): void {
+  const remove = subscriptions.del?.bind(subscriptions)
+  if (remove === undefined) return
+  subscriptions.del = (kind, channel) => {
+    if (kind === 'sunsubscribe') onUnsubscribed(String(channel))
+    remove(kind, channel)
+  }
+}
