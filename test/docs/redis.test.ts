@@ -1,4 +1,4 @@
-// Runs the close hooks, the ACL and the Sentinel settings of the page "Redis".
+// Runs the close hooks, the ACL and the Sentinel and cluster examples of the page "Redis".
 import { runInThisContext } from 'node:vm'
 import { Redis } from 'ioredis'
 import { createClient, createCluster, createSentinel } from 'redis'
@@ -7,7 +7,7 @@ import t, { type Test } from 'tap'
 import { redisEngine } from '../../src/engines/redis-engine.ts'
 import websock from '../../src/index.ts'
 import { findCodeBlock } from '../example/helpers.ts'
-import { startRedis, type Broker } from '../helpers/brokers.ts'
+import { createRedis, startRedis, type Broker } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { startEngine } from '../helpers/engines.ts'
 import { connectAdmin, REDIS_CLIENTS } from '../helpers/redis-clients.ts'
@@ -127,23 +127,43 @@ void t.test('engines that differ in `sharded` exchange nothing, silently', optio
 })
 
 if (LONG) {
-  void t.test('the cluster example uses only sharded channels', options, async (t) => {
+  void t.test('the cluster example is sharded, and skips a dead server', options, async (t) => {
     const { port, admin } = await startClusterNode(t)
     await admin.ask('CONFIG', 'SET', 'cluster-announce-ip', '127.0.0.1')
     await admin.ask('CLUSTER', 'ADDSLOTSRANGE', '0', '16383')
     const readInfo = () => admin.ask<string>('CLUSTER', 'INFO')
     await admin.until(readInfo, (info) => info.includes('cluster_state:ok'), 30_000)
+    const dead = await createRedis(t)
     const { app } = buildApp(t)
     await runBlock('deployment/redis', 'rootNodes', {
       app,
       websock,
       redisEngine,
-      createCluster: () => createCluster({ rootNodes: [{ url: `redis://127.0.0.1:${port}` }] })
+      createCluster: ({ rootNodes }: { rootNodes: unknown[] }) => createCluster({
+        rootNodes: rootNodes.map((_, i) => ({ url: `redis://127.0.0.1:${i ? port : dead.port}` }))
+      })
     })
     await app.ready()
     t.equal(await app.websock.engineReady(), true)
     t.strictSame(await admin.ask('PUBSUB', 'CHANNELS'), [])
     t.not((await admin.ask<string[]>('PUBSUB', 'SHARDCHANNELS')).length, 0)
+  })
+
+  void t.test('the Sentinel example skips a dead sentinel', options, async (t) => {
+    const dead = await createRedis(t)
+    const sentinel = await startSentinel(t, await startRedis(t))
+    const { app } = buildApp(t)
+    await runBlock('deployment/redis', 'sentinelRootNodes', {
+      app,
+      websock,
+      redisEngine,
+      createSentinel: (printed: Parameters<typeof createSentinel>[0]) => createSentinel({
+        name: printed.name,
+        sentinelRootNodes: printed.sentinelRootNodes.map((_, i) => addressOf(i ? sentinel : dead))
+      })
+    })
+    await app.ready()
+    t.equal(await app.websock.engineReady(), true)
   })
 
   void t.test('the Sentinel settings skip an unresponsive sentinel', options, async (t) => {
