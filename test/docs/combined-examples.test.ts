@@ -4,14 +4,14 @@ import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod
 import t from 'tap'
 import { z } from 'zod'
 import { createCaller } from '../../src/index.ts'
-import { apiOf, joinRoom, loadPlugin, openClient } from '../example/helpers.ts'
+import { apiOf, findCodeBlock, joinRoom, loadPlugin, openClient } from '../example/helpers.ts'
 import { connect } from '../helpers/client.ts'
 import { buildApp, listen, startServer, type App, type Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 import { readPage } from './pages.ts'
 import { procedure } from './procedure-blocks.ts'
 import { loadModule, readCookieRecipe } from './published-code.ts'
-import { runBlock } from './run-block.ts'
+import { runBlock, runCode } from './run-block.ts'
 
 const { asyncapi } = require('fastify-websock/asyncapi')
 
@@ -45,6 +45,18 @@ for (const prefix of ['', '/api', '/api/']) {
     const client = openClient(t, url(`${base}/ws/token`))
     client.answer('authenticate', () => ({ token: 'ann' }))
     t.equal(await apiOf(client).whoami(), 'ann')
+  })
+}
+
+for (const prefix of ['', '/ws', '/ws/']) {
+  void t.test(`the console's hook protects a console at the root of '${prefix}'`, async (t) => {
+    const block = findCodeBlock('docs/guides/asyncapi.md', 'isStaff').replace("'/docs'", "'/'")
+    const { app } = await startServer(t, (root) => root.register(
+      (app) => runCode(block, { app, asyncapi, isStaff: async () => false }), { prefix }
+    ))
+    for (const path of ['/', '/json', '/yaml']) {
+      t.equal((await app.inject(prefix.replace(/\/$/, '') + path)).statusCode, 401, path)
+    }
   })
 }
 
