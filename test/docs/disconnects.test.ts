@@ -65,6 +65,28 @@ void t.test('the editor closes an older tab for good, instead of ignoring it', a
   t.strictSame(saved, ['first', 'second'])
 })
 
+void t.test('in the editor, an older tab that reconnects overwrites newer text', async (t) => {
+  const { app, url, saved } = await startEditor(t)
+  let online = Promise.resolve()
+  const older = openClient(t, () => online.then(() => url('/editor')))
+  older.send({ text: 'first' })
+  await until(() => saved.length === 1)
+  const network = gate()
+  online = network.opened
+  for (const { ref } of app.websock.connections) ref.close(1012)
+  await until(() => older.getSnapshot().status !== 'open')
+  older.send({ text: 'offline' })
+  const newer = openClient(t, url('/editor'))
+  newer.send({ text: 'second' })
+  await until(() => saved.length === 2)
+
+  network.open()
+  await until(() => saved.length === 3)
+  newer.send({ text: 'third' })
+  t.strictSame(await untilClosed(newer), { code: 4409, reason: 'edited on a newer connection' })
+  t.strictSame(saved, ['first', 'second', 'offline'])
+})
+
 exactTest('terminate runs beside a callback that outlasts terminateTimeoutMs', async (t, clock) => {
   const events: string[] = []
   const query = gate()
