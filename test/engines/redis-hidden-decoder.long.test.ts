@@ -5,6 +5,7 @@ import { redisEngine } from '../../src/engines/redis-engine.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { startEngine } from '../helpers/engines.ts'
 import { ROUTED_CLIENTS, startShards } from '../helpers/redis-shards.ts'
+import { turns } from '../helpers/until.ts'
 
 const options = { skip: skipWithout('redis-server') }
 const WARNING = /can silently stop receiving broadcasts and revocations: use a version from 5\.11/
@@ -33,13 +34,18 @@ void t.test('without access to the decoder of `redis`', options, async (t) => {
     })
   }
 
-  await t.test('a move that a command runs into is still an outage', async (t) => {
+  await t.test('a move on an idle connection is still reported', async (t) => {
     replaceGetQueue(t, undefined)
     const node = await startEngine(t, redisEngine(cluster, { sharded: true }))
-    await moveSlotOf('websock:moves')
-    await t.rejects(node.subscribe('moves'))
+    const topics = ['{first}', '{second}', '{third}']
+    await node.subscribe(...topics)
+    // A move that coincides with a probe is missed.
+    for (const topic of topics) {
+      await moveSlotOf(topic)
+      await turns()
+    }
     await node.isUp(1)
-    await t.resolves(node.subscribe('moves'))
+    t.match(node.reasons[0], { message: 'A slot of the Redis cluster has moved' })
   })
 
   await t.test('neither a plain cluster nor a single server warns', async (t) => {

@@ -61,6 +61,12 @@ for (const name of CLIENTS) {
     for (const topic of ACCESS) await writer.app.websock.revoke(topic, { code: 'REMOVED' })
     await until(() => members.every(({ code }) => code !== undefined), 'the revocations')
     t.strictSame(members.map(({ code }) => code), ['REMOVED', 'REMOVED'])
+    // A client whose replies are mismatched may also fail by chance, with an error of its own.
+    const outages = reader.logs.filter(({ msg }) => msg.startsWith('the engine is not connected'))
+    t.strictSame(
+      outages.map(({ err }) => err?.message),
+      [...ACCESS, ...ROOMS].map(() => 'A slot of the Redis cluster has moved')
+    )
   })
 }
 
@@ -140,9 +146,9 @@ function joinRevocably (api: any, topic: string) {
   return member
 }
 
-/** Joins and leaves one new room after another, until the client closes. */
+/** Joins and leaves one new room after another in a slot that stays, until the client closes. */
 function visitRooms (api: any, visitor: number, visit = 0): void {
-  const room = joinRoom(api.watch, `visit ${visitor} ${visit}`, {
+  const room = joinRoom(api.watch, `{visits} ${visitor} ${visit}`, {
     onJoin () {
       room.leave()
       visitRooms(api, visitor, visit + 1)

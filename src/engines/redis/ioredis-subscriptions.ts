@@ -8,6 +8,9 @@ export interface SubscriptionOwner {
   readonly condition?: { subscriber?: SubscriptionSet | false } | null
 }
 
+/** The error of `ioredis` for a reply that arrives while no command is pending. */
+const SURPLUS_REPLY = /Command queue state error.* Last (reply:|error: (MOVED|NOPERM) )/
+
 /**
  * Calls `onUnsubscribed` for each `sunsubscribe` on the current socket of an `ioredis` client.
  *
@@ -28,6 +31,15 @@ export function observeSunsubscribes (
       if (replacement) observeRemovals(replacement, onUnsubscribed)
     }
   })
+}
+
+/**
+ * Returns whether an error of the client shows that it has taken a notice for a reply. That is the
+ * only trace of a notice for the last subscription if it was being ended anyway, because the client
+ * then discards its set, and the publications of all later subscriptions.
+ */
+export function isSurplusReply (error: unknown): boolean {
+  return error instanceof Error && SURPLUS_REPLY.test(error.message)
 }
 
 function observeRemovals (

@@ -20,6 +20,7 @@ export class MovedSlotDetector {
     const name = Buffer.from(channel).toString()
     const expected = { replies: (this.#expected.get(name)?.replies ?? 0) + 1 }
     this.#expected.set(name, expected)
+    // Replies arrive in order, so once the newest command has its reply, all have.
     const forget = (): void => {
       if (this.#expected.get(name) === expected) this.#expected.delete(name)
     }
