@@ -7,6 +7,8 @@ const { plugins } = neostandard
 const PARTIAL_MATCH = /^((match|has|notMatch|notHas)(Strict)?|resolveMatch|throws|rejects)$/
 const PATTERN = `CallExpression[callee.property.name=${PARTIAL_MATCH}] > :nth-child(2)`
 const EMPTY = ':matches(ArrayExpression[elements.length=0], ObjectExpression[properties.length=0])'
+const TEST_OPTIONS =
+  'CallExpression[callee.property.name="test"][arguments.length=3] > .arguments:nth-child(2)'
 
 module.exports = [
   ...neostandard({
@@ -55,6 +57,9 @@ module.exports = [
       'no-restricted-syntax': ['error', {
         selector: `${PATTERN}${EMPTY}, ${PATTERN} ${EMPTY}:not(.arguments)`,
         message: 'As a pattern, [] or {} matches any contents. Compare it with t.strictSame.'
+      }, {
+        selector: `${TEST_OPTIONS}:not(ObjectExpression)`,
+        message: 'With --grep, tap writes `skip` into the options. Pass a copy: { ...options }.'
       }]
     }
   },

@@ -44,7 +44,7 @@ async function call (page: Page, path: string): Promise<string> {
   return await results.nth(earlier).innerText()
 }
 
-void t.test('lists and describes procedures, and its log follows', options, async (t) => {
+void t.test('lists and describes procedures, and its log follows', { ...options }, async (t) => {
   const page = await openConsole(t)
   t.strictSame(await page.locator('#results .entry').allInnerTexts(), ['list', 'watch', 'read'])
   t.equal(await page.innerText('.composer .quiet'), 'Lists <b>all</b> letters.')
@@ -62,12 +62,12 @@ void t.test('lists and describes procedures, and its log follows', options, asyn
   t.equal(await log.evaluate((list: any) => list.scrollTop), 0, 'it stays where it is scrolled')
 })
 
-void t.test('says that a route with only queries sends replies', options, async (t) => {
+void t.test('says that a route with only queries sends replies', { ...options }, async (t) => {
   const page = await openConsole(t, { list: procedures.list })
   t.match(await page.innerText('section:has(h2:text-is("Server to client"))'), 'only the replies')
 })
 
-void t.test('logs in to the kanban route, and calls its procedures', options, async (t) => {
+void t.test('logs in to the kanban route, and calls its procedures', { ...options }, async (t) => {
   const { port } = await startExample(t, 0)
   const { page, problems } = await openPage(t, `http://127.0.0.1:${port}/docs`)
   await page.setViewportSize({ width: 1400, height: 900 })

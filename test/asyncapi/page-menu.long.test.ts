@@ -43,7 +43,9 @@ async function calledProcedure (page: Page): Promise<string> {
   return JSON.parse(await page.inputValue(EDITOR)).$call
 }
 
-void t.test('the editor follows the procedure that is selected in the menu', options, async (t) => {
+void t.test('the editor follows the procedure that is selected in the menu', {
+  ...options
+}, async (t) => {
   const { page, problems } = await openDocs(t, '#/channels/board/receive.cards.plan')
   await page.waitForSelector(EDITOR)
   t.equal(await calledProcedure(page), 'cards.plan')
@@ -59,7 +61,7 @@ void t.test('the editor follows the procedure that is selected in the menu', opt
   t.strictSame(problems, [])
 })
 
-void t.test('the menu keeps an edit until it is sent', options, async (t) => {
+void t.test('the menu keeps an edit until it is sent', { ...options }, async (t) => {
   const { page } = await openDocs(t, '#/channels/board/receive.cards.get')
   const edited = JSON.stringify({ $call: 'cards.get', input: { title: 'mine' } })
   await page.fill(EDITOR, edited)
@@ -74,7 +76,7 @@ void t.test('the menu keeps an edit until it is sent', options, async (t) => {
   t.equal(await calledProcedure(page), 'cards.plan')
 })
 
-void t.test('the menu keeps the answer to a pending question', options, async (t) => {
+void t.test('the menu keeps the answer to a pending question', { ...options }, async (t) => {
   const { page, problems } = await openDocs(t, '#/channels/asking')
   await connect(page)
   await page.waitForSelector('.log li:has-text("\\"ref\\"")')

@@ -44,7 +44,9 @@ async function frameOf (page: Page, name: string): Promise<any> {
   return JSON.parse(await entry(page, name).locator('pre').innerText())
 }
 
-void t.test('lists procedures first, and names messages without a kind', options, async (t) => {
+void t.test('lists procedures first, and names messages without a kind', {
+  ...options
+}, async (t) => {
   const { page } = await openConsole(t)
   t.strictSame(await page.locator('#results a.address').allInnerTexts(), [
     '/board', '/typed', '/raw'
@@ -57,7 +59,9 @@ void t.test('lists procedures first, and names messages without a kind', options
   ])
 })
 
-void t.test('calls a query and a mutation, with dates and declared errors', options, async (t) => {
+void t.test('calls a query and a mutation, with dates and declared errors', {
+  ...options
+}, async (t) => {
   const { page, problems } = await openConsole(t)
   await call(page, 'cards.get')
   t.equal((await frameOf(page, 'cards.get result')).result.title, 'text')
@@ -78,7 +82,7 @@ void t.test('calls a query and a mutation, with dates and declared errors', opti
   t.strictSame(problems, [])
 })
 
-void t.test('acknowledges a stream that is longer than its window', options, async (t) => {
+void t.test('acknowledges a stream that is longer than its window', { ...options }, async (t) => {
   const { page } = await openConsole(t)
   await call(page, 'count', { input: { to: 40 } })
   await entry(page, 'count end').waitFor()
@@ -88,7 +92,7 @@ void t.test('acknowledges a stream that is longer than its window', options, asy
   t.equal(await page.locator('.log .warning, .joins button').count(), 0)
 })
 
-void t.test('cancels a stream and a slow query', options, async (t) => {
+void t.test('cancels a stream and a slow query', { ...options }, async (t) => {
   const { page, stats } = await openConsole(t)
   await call(page, 'count', { input: { to: 1e9 } })
   await page.getByRole('button', { name: 'Cancel count #1' }).click()
@@ -99,7 +103,9 @@ void t.test('cancels a stream and a slow query', options, async (t) => {
   t.has(stats().requests, { count: { 499: 1 }, wait: { 499: 1 } })
 })
 
-void t.test('joins and leaves, and tells a clean end from a revocation', options, async (t) => {
+void t.test('joins and leaves, and tells a clean end from a revocation', {
+  ...options
+}, async (t) => {
   const { app, page, stats, problems } = await openConsole(t)
   const join = async (): Promise<void> => {
     await call(page, 'cards.watch', { input: '<b>bold</b>' })

@@ -30,7 +30,7 @@ function entry (page: Page, name: string): Locator {
   return page.locator(`.log li:has(strong:text-is("${name}"))`)
 }
 
-void t.test('adds a ref to a request, and labels its reply', options, async (t) => {
+void t.test('adds a ref to a request, and labels its reply', { ...options }, async (t) => {
   const { page, problems } = await openConsole(t)
   await send(page, { event: 'buy', item: 'tea' })
   const reply = JSON.parse(await entry(page, 'buy result').locator('pre').innerText())
@@ -42,7 +42,9 @@ void t.test('adds a ref to a request, and labels its reply', options, async (t) 
   t.strictSame(problems, [])
 })
 
-void t.test('shows an error reply with its status, and stays connected', options, async (t) => {
+void t.test('shows an error reply with its status, and stays connected', {
+  ...options
+}, async (t) => {
   const { page } = await openConsole(t)
   await send(page, { event: 'buy', item: 'gold' })
   const warning = await entry(page, 'buy error').locator('.warning').innerText()
@@ -50,26 +52,28 @@ void t.test('shows an error reply with its status, and stays connected', options
   t.equal(await page.textContent('.state'), 'connected')
 })
 
-void t.test('an invalid request gets a ref too, and so a 400 reply', options, async (t) => {
+void t.test('an invalid request gets a ref too, and so a 400 reply', { ...options }, async (t) => {
   const { page } = await openConsole(t)
   await send(page, { event: 'buy', item: 'far too long a name' })
   t.match(await entry(page, 'buy error').locator('.warning').innerText(), /^400 .*item/)
 })
 
-void t.test('recognizes a request of another kind than the selected one', options, async (t) => {
+void t.test('recognizes a request of another kind than the selected one', {
+  ...options
+}, async (t) => {
   const { page } = await openConsole(t)
   await page.fill('.composer textarea', '{"event":"report","ref":"mine"}')
   await page.click('.composer .primary')
   t.match(await entry(page, 'report result').locator('pre').innerText(), '"$reply": "mine"')
 })
 
-void t.test('names the requests that a close leaves unanswered', options, async (t) => {
+void t.test('names the requests that a close leaves unanswered', { ...options }, async (t) => {
   const { page } = await openConsole(t)
   await send(page, { event: 'quit' })
   t.equal(await entry(page, 'no reply').locator('pre').innerText(), 'quit #1')
 })
 
-void t.test("labels a join's messages, and counts them", options, async (t) => {
+void t.test("labels a join's messages, and counts them", { ...options }, async (t) => {
   const { app, page } = await openConsole(t)
   await send(page, { event: 'watch', aisle: 'a' })
   await send(page, { event: 'watch', aisle: '<b>b</b>' })
@@ -80,7 +84,7 @@ void t.test("labels a join's messages, and counts them", options, async (t) => {
   t.equal(await page.locator('.log .warning, .joins b').count(), 0)
 })
 
-void t.test('the Leave button ends the join on the server', options, async (t) => {
+void t.test('the Leave button ends the join on the server', { ...options }, async (t) => {
   const { app, page } = await openConsole(t)
   await send(page, { event: 'watch', aisle: 'a' })
   await page.click('.joins button')
@@ -89,7 +93,7 @@ void t.test('the Leave button ends the join on the server', options, async (t) =
   t.equal(await page.locator('.joins button').count(), 0)
 })
 
-void t.test('shows a revocation in the log and in the list of joins', options, async (t) => {
+void t.test('shows a revocation in the log and in the list of joins', { ...options }, async (t) => {
   const { page } = await openConsole(t)
   await send(page, { event: 'watch', aisle: 'a' })
   await send(page, { event: 'evict', aisle: 'a' })
@@ -97,14 +101,14 @@ void t.test('shows a revocation in the log and in the list of joins', options, a
   t.equal(await page.textContent('.joins .status'), 'revoked')
 })
 
-void t.test('does not list a rejected join', options, async (t) => {
+void t.test('does not list a rejected join', { ...options }, async (t) => {
   const { page } = await openConsole(t)
   await send(page, { event: 'watch', aisle: 'staff' })
   await entry(page, 'watch error').waitFor()
   t.equal(await page.locator('.joins li').count(), 0)
 })
 
-void t.test('describes the replies of a request beneath it', options, async (t) => {
+void t.test('describes the replies of a request beneath it', { ...options }, async (t) => {
   const { page } = await openConsole(t)
   const request = page.locator('.message[data-key="receive.buy"]')
   await request.locator('summary').click()

@@ -38,7 +38,7 @@ async function start (t: Test) {
   return { ...visited, app, isPresent, reach }
 }
 
-void t.test('reconnects when the page is online or visible again', options, async (t) => {
+void t.test('reconnects when the page is online or visible again', { ...options }, async (t) => {
   const { app, page, run, reach } = await start(t)
   async function disconnect (): Promise<void> {
     for (const { ref } of app.websock.connections) ref.close(1012)
@@ -56,7 +56,7 @@ void t.test('reconnects when the page is online or visible again', options, asyn
   t.equal(app.websock.stats().routes['/chat']?.accepted, 3)
 })
 
-void t.test('leaves presence with the page, and returns with it', options, async (t) => {
+void t.test('leaves presence with the page, and returns with it', { ...options }, async (t) => {
   const { app, run, isPresent } = await start(t)
   await run('window.isOriginal = true; location.href = "/other"')
   await until(() => !isPresent())

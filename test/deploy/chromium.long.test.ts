@@ -44,15 +44,20 @@ const openTab: OpenTab = async (t, url) => {
 
 for (const transport of TRANSPORTS) {
   for (const [name, pattern] of Object.entries(PATTERNS)) {
-    void t.test(`${transport}, ${name}: a restart loses no message and no reply`, options, (t) =>
-      restartUnderTraffic(t, openTab, transport, pattern))
+    void t.test(`${transport}, ${name}: a restart loses no message and no reply`, {
+      ...options
+    }, (t) => restartUnderTraffic(t, openTab, transport, pattern))
   }
 
-  void t.test(`${transport}: a page that is unloaded sends what it holds`, options, async (t) => {
+  void t.test(`${transport}: a page that is unloaded sends what it holds`, {
+    ...options
+  }, async (t) => {
     await leaveWhileHolding(t, openTab, transport, UNLOAD)
   })
 
-  void t.test(`${transport}: a page that is cached sends it too, once`, options, async (t) => {
+  void t.test(`${transport}: a page that is cached sends it too, once`, {
+    ...options
+  }, async (t) => {
     const { site, tab } = await leaveWhileHolding(t, openTab, transport, CACHE)
     const sentBefore = site.stored.length
     await tab.run('history.back()')

@@ -10,7 +10,7 @@ const options = { skip: skipWithout('firefox-esr'), timeout: 400_000 }
 /** Firefox logs it like an uncaught error when Fastify rejects a request while it closes. */
 const REJECTED_POLL = /^Cross-Origin Request Blocked.*Status code: 503/
 
-void t.test('a handover in Firefox', options, async (t) => {
+void t.test('a handover in Firefox', { ...options }, async (t) => {
   const firefox = await Firefox.start(t)
   /** The id of the open tab. */
   let context: string | undefined

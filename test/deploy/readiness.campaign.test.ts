@@ -22,7 +22,7 @@ const WITH_HAPROXY = { ...OPTIONS, skip: OPTIONS.skip || skipWithout('haproxy') 
 /** Long enough for three checks to fail, if each had only the interval as its timeout. */
 const STALL_MS = 7_000
 
-void t.test('two busy nodes behind HAProxy fail no request', WITH_HAPROXY, async (t) => {
+void t.test('two busy nodes behind HAProxy fail no request', { ...WITH_HAPROXY }, async (t) => {
   const file = copyRecipe(t, 'real')
   const redis = await startRedis(t)
   const { port: redisPort } = await startDistantLink(t, redis.port)
@@ -49,13 +49,16 @@ void t.test('two busy nodes behind HAProxy fail no request', WITH_HAPROXY, async
     for (const { process } of nodes) process.child.kill('SIGCONT')
   }
 
-  await t.test('busy', OPTIONS, (t) => runPhase(t, () => Promise.all(nodes.map(makeBusy)), true))
-  await t.test('both nodes stall', OPTIONS, (t) => runPhase(t, stallNodes, true))
-  await t.test('Redis is killed', OPTIONS, (t) => runPhase(t, () => redis.kill(), false))
-  await t.test('Redis is restarted', OPTIONS, (t) => runPhase(t, () => redis.start(), true))
+  await t.test('busy', { ...OPTIONS }, (t) =>
+    runPhase(t, () => Promise.all(nodes.map(makeBusy)), true))
+  await t.test('both nodes stall', { ...OPTIONS }, (t) => runPhase(t, stallNodes, true))
+  await t.test('Redis is killed', { ...OPTIONS }, (t) => runPhase(t, () => redis.kill(), false))
+  await t.test('Redis is restarted', { ...OPTIONS }, (t) => runPhase(t, () => redis.start(), true))
 })
 
-void t.test('HAProxy takes a node back before it removes the next', WITH_HAPROXY, async (t) => {
+void t.test('HAProxy takes a node back before it removes the next', {
+  ...WITH_HAPROXY
+}, async (t) => {
   const [restarted, next] = [await startStub(t), await startStub(t)]
   next.isReady = true
   const haproxy = await startHaproxy(t, [restarted.port, next.port])
@@ -69,7 +72,9 @@ void t.test('HAProxy takes a node back before it removes the next', WITH_HAPROXY
   t.strictSame(Object.keys(await stopPosts()), ['204'], 'every request is served')
 })
 
-void t.test('a node that starts without Redis becomes ready while busy', OPTIONS, async (t) => {
+void t.test('a node that starts without Redis becomes ready while busy', {
+  ...OPTIONS
+}, async (t) => {
   const redis = await createRedis(t)
   const { port: redisPort } = await startDistantLink(t, redis.port)
   const node = await startCopy(t, copyRecipe(t, 'real'), { redisPort })
@@ -81,7 +86,9 @@ void t.test('a node that starts without Redis becomes ready while busy', OPTIONS
   await t.resolves(until(async () => await statusOf(url) === 200))
 })
 
-void t.test('a node of two-nodes.ts is healthy once it has been ready', OPTIONS, async (t) => {
+void t.test('a node of two-nodes.ts is healthy once it has been ready', {
+  ...OPTIONS
+}, async (t) => {
   const redis = await createRedis(t)
   const node = await startProgram(t, ['node', 'two-nodes.js', '0'], join(ROOT, 'example/dist'), {
     REDIS_URL: `redis://127.0.0.1:${redis.port}`

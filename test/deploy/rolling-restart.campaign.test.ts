@@ -54,7 +54,7 @@ const random = randomFrom(FUZZ_SEED)
 const testOptions = { skip: skipWithout('nginx'), timeout: 180_000 }
 
 for (const [name, pattern] of Object.entries(PATTERNS)) {
-  void t.test(`${name}: with the options, no message is lost`, testOptions, async (t) => {
+  void t.test(`${name}: with the options, no message is lost`, { ...testOptions }, async (t) => {
     const result = await measure(t, { options: FINISH, drainsFirst: true, handover: true, pattern })
     for (const kind of KINDS) {
       t.hasStrict(result[kind], { lost: 0, logged: 0, surplus: 0, outOfOrderOnNode: 0 }, kind)
@@ -67,7 +67,7 @@ for (const [name, pattern] of Object.entries(PATTERNS)) {
     t.strictSame(result.warnings, [])
   })
 
-  void t.test(`${name}: without the options, losses are logged`, testOptions, async (t) => {
+  void t.test(`${name}: without the options, losses are logged`, { ...testOptions }, async (t) => {
     const result = await measure(t, { options: {}, drainsFirst: false, handover: false, pattern })
     expectLoggedLosses(t, result)
     const rejected = result.posts[503] ?? 0
@@ -78,7 +78,9 @@ for (const [name, pattern] of Object.entries(PATTERNS)) {
   })
 }
 
-void t.test('a backlog that outlasts terminateTimeoutMs is logged', testOptions, async (t) => {
+void t.test('a backlog that outlasts terminateTimeoutMs is logged', {
+  ...testOptions
+}, async (t) => {
   // Each burst takes 1.5 s of the 2 s until the next one.
   const result = await measure(t, {
     options: { shutdownMessages: 'finish', terminateTimeoutMs: 500 },

@@ -12,9 +12,9 @@ import { runCode } from './run-block.ts'
 
 const LISTENERS = findCodeBlock('docs/deployment/postgresql.md', "pool.on('error'")
   .replace(/^(const pool|await app).*/gm, '')
-const options = { skip: skipWithout('postgres') }
+const skip = skipWithout('postgres')
 
-void t.test('an app with the listeners on app.pg.pool survives a restart', options, async (t) => {
+void t.test('an app with the listeners on app.pg.pool survives a restart', { skip }, async (t) => {
   const postgres = await startPostgres(t)
   const { app, logs } = buildApp(t)
   await app.register(fastifyPostgres, { connectionString: postgres.url })

@@ -8,9 +8,9 @@ import { turns, until } from '../helpers/until.ts'
 import { startWithCloseHook } from './close-hook.ts'
 
 const HOOK = findCodeBlock('docs/deployment/nats.md', 'onClose')
-const options = { skip: skipWithout('nats-server') }
+const skip = skipWithout('nats-server')
 
-void t.test('the hook waits for the last publication', options, async (t) => {
+void t.test('the hook waits for the last publication', { skip }, async (t) => {
   const { app, nats, connection, waiting } = await start(t)
   const receiver = await openNats(t, nats.port)
   const subscription = receiver.subscribe('orders')
@@ -28,7 +28,7 @@ void t.test('the hook waits for the last publication', options, async (t) => {
 })
 
 for (const [state, fail] of [['stopped', 'kill'], ['frozen', 'freeze']] as const) {
-  void t.test(`the hook ends while the server is ${state}`, options, async (t) => {
+  void t.test(`the hook ends while the server is ${state}`, { skip }, async (t) => {
     const { app, nats, connection, expire } = await start(t)
     await nats[fail]()
     connection.publish('orders')
@@ -38,7 +38,7 @@ for (const [state, fail] of [['stopped', 'kill'], ['frozen', 'freeze']] as const
   })
 }
 
-void t.test('the hook accepts a connection that is already closed', options, async (t) => {
+void t.test('the hook accepts a connection that is already closed', { skip }, async (t) => {
   const { app, connection } = await start(t)
   await connection.close()
   await t.resolves(app.close())

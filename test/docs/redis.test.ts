@@ -30,7 +30,7 @@ interface Client {
 }
 
 const PAGE = 'docs/deployment/redis.md'
-const options = { skip: skipWithout('redis-server') }
+const skip = skipWithout('redis-server')
 
 const clients = new Map<string, (t: Test, redis: Broker) => Promise<unknown>>()
 for (const { name, create } of REDIS_CLIENTS) {
@@ -41,7 +41,7 @@ for (const [name, create] of Object.entries(SENTINEL_CLIENTS)) {
 }
 
 for (const [name, create] of clients) {
-  void t.test(`the close hook for ${name}`, options, async (t) => {
+  void t.test(`the close hook for ${name}`, { skip }, async (t) => {
     async function start (t: Test) {
       const redis = await startRedis(t)
       const client = await create(t, redis) as Client
@@ -82,7 +82,7 @@ for (const [name, create] of clients) {
   })
 }
 
-void t.test('the close hook accepts a client that gives up while it waits', options, async (t) => {
+void t.test('the close hook accepts a client that gives up while it waits', { skip }, async (t) => {
   const redis = await startRedis(t)
   const client = createClient5({ socket: { ...addressOf(redis), reconnectStrategy: false } })
   const { app, waiting } = await startWithHook(t, client)
@@ -94,7 +94,7 @@ void t.test('the close hook accepts a client that gives up while it waits', opti
   await t.resolves(closed)
 })
 
-void t.test('the ACL is sufficient for pub/sub with a database number', options, async (t) => {
+void t.test('the ACL is sufficient for pub/sub with a database number', { skip }, async (t) => {
   const { port } = await startRedis(t)
   const admin = await connectAdmin(t, port)
   const rules = ['Pub/sub', 'A database number other than 0']
@@ -111,7 +111,7 @@ void t.test('the ACL is sufficient for pub/sub with a database number', options,
   }
 })
 
-void t.test('engines that differ in `sharded` exchange nothing, silently', options, async (t) => {
+void t.test('engines that differ in `sharded` exchange nothing, silently', { skip }, async (t) => {
   const client = createClient({ socket: addressOf(await startRedis(t)) })
   const nodes = await Promise.all(
     [false, true].map((sharded) => startEngine(t, redisEngine(client, { sharded })))
@@ -127,7 +127,7 @@ void t.test('engines that differ in `sharded` exchange nothing, silently', optio
 })
 
 if (LONG) {
-  void t.test('the cluster example is sharded, and skips a dead server', options, async (t) => {
+  void t.test('the cluster example is sharded, and skips a dead server', { skip }, async (t) => {
     const { port, admin } = await startClusterNode(t)
     await admin.ask('CONFIG', 'SET', 'cluster-announce-ip', '127.0.0.1')
     await admin.ask('CLUSTER', 'ADDSLOTSRANGE', '0', '16383')
@@ -149,7 +149,7 @@ if (LONG) {
     t.not((await admin.ask<string[]>('PUBSUB', 'SHARDCHANNELS')).length, 0)
   })
 
-  void t.test('the Sentinel example skips a dead sentinel', options, async (t) => {
+  void t.test('the Sentinel example skips a dead sentinel', { skip }, async (t) => {
     const dead = await createRedis(t)
     const sentinel = await startSentinel(t, await startRedis(t))
     const { app } = buildApp(t)
@@ -166,7 +166,7 @@ if (LONG) {
     t.equal(await app.websock.engineReady(), true)
   })
 
-  void t.test('the Sentinel settings skip an unresponsive sentinel', options, async (t) => {
+  void t.test('the Sentinel settings skip an unresponsive sentinel', { skip }, async (t) => {
     const redis = await startRedis(t)
     const first = await startSentinel(t, redis)
     const sentinels = [first, await startSentinel(t, redis)].map(addressOf)

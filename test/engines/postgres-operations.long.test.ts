@@ -66,7 +66,9 @@ void t.test('names the remedy while commits stall, and stores once', { skip }, a
   t.strictSame(await readNumbers(client, 2), [1, 2])
 })
 
-void t.test('names the remedy for PgBouncer in transaction mode', withPgBouncer, async (t) => {
+void t.test('names the remedy for PgBouncer in transaction mode', {
+  ...withPgBouncer
+}, async (t) => {
   const pool = await startPgBouncer(t, await startPostgres(t), 'transaction')
   const { reasons } = await startEngine(t, postgresEngine(pool), 'down')
   t.match(reasons, [{ message: /PgBouncer in transaction mode: .* connects directly/ }])
@@ -74,7 +76,9 @@ void t.test('names the remedy for PgBouncer in transaction mode', withPgBouncer,
     "the engine's settings have not reached the pooler's other clients")
 })
 
-void t.test('works in session mode, with writers in transaction mode', withPgBouncer, async (t) => {
+void t.test('works in session mode, with writers in transaction mode', {
+  ...withPgBouncer
+}, async (t) => {
   const server = await startPostgres(t)
   const node = await startPostgresRooms(t, await startPgBouncer(t, server, 'session'))
   const client = await join(t, node, '/rooms/a')

@@ -15,7 +15,7 @@ const options = { skip: skipWithout('redis-server'), timeout: 600_000 }
 for (const [name, create] of Object.entries(CLUSTER_CLIENTS)) {
   for (const sharded of [false, true]) {
     const title = `redisEngine with ${name} conforms, ${sharded ? 'sharded' : 'plain'}`
-    void t.test(title, options, async (t) => {
+    void t.test(title, { ...options }, async (t) => {
       const cluster = await startRedisCluster(t)
       const createEngine = (): Engine => redisEngine(create(cluster.ports), { sharded })
       runConformance(t, redisHarness(cluster, createEngine, (...command) =>
@@ -25,7 +25,7 @@ for (const [name, create] of Object.entries(CLUSTER_CLIENTS)) {
 }
 
 for (const [name, create] of Object.entries(SENTINEL_CLIENTS)) {
-  void t.test(`redisEngine with ${name} conforms`, options, async (t) => {
+  void t.test(`redisEngine with ${name} conforms`, { ...options }, async (t) => {
     const sentinels = await startSentinels(t)
     const createEngine = (): Engine => redisEngine(create([sentinels.sentinel.port]))
     // Sentinels use the same user. When they lose this channel, they report the master as

@@ -7,10 +7,10 @@ import { startEngine } from '../helpers/engines.ts'
 import { ROUTED_CLIENTS, startShards } from '../helpers/redis-shards.ts'
 import { turns } from '../helpers/until.ts'
 
-const options = { skip: skipWithout('redis-server') }
+const skip = skipWithout('redis-server')
 const WARNING = /can silently stop receiving broadcasts and revocations: use a version from 5\.11/
 
-void t.test('without access to the decoder of `redis`', options, async (t) => {
+void t.test('without access to the decoder of `redis`', { skip }, async (t) => {
   const { source, moveSlotOf } = await startShards(t)
   const cluster = ROUTED_CLIENTS['redis 5']({ port: source.port, map: {} })
 

@@ -19,12 +19,12 @@ const TRAFFIC_MS = 50
 
 interface Database { version: number }
 
-const options = { skip: skipWithout('redis-server') }
+const skip = skipWithout('redis-server')
 // Each test has its own brokers, and mostly waits.
 t.jobs = 2
 
 for (const name of CLIENTS) {
-  void t.test(`${name}: views and revocations survive a resharding`, options, async (t) => {
+  void t.test(`${name}: views and revocations survive a resharding`, { skip }, async (t) => {
     const shards = await startShards(t)
     const proxy = await startProxy(t, shards.source.port)
     proxy.delayMs = DISTANCE_MS

@@ -5,14 +5,14 @@ import { startEngine } from '../helpers/engines.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { ROUTED_CLIENTS, startShards } from '../helpers/redis-shards.ts'
 
-const options = { skip: skipWithout('redis-server') }
+const skip = skipWithout('redis-server')
 /** One way. A connection's first probe, which has two commands, then lasts beyond a tick. */
 const DELAYS_MS = [200, 300]
 // Each test has its own brokers, and mostly waits.
 t.jobs = 4
 
 for (const [name, create] of Object.entries(ROUTED_CLIENTS)) {
-  void t.test(`${name}: slow first answers leave failover detection on`, options, async (t) => {
+  void t.test(`${name}: slow first answers leave failover detection on`, { skip }, async (t) => {
     const { source, routeThrough } = await startShards(t)
     const nodes = await Promise.all(DELAYS_MS.map(async (delayMs) => {
       const proxy = await startProxy(t, source.port)

@@ -14,7 +14,7 @@ import { apiOf, loadPlugin, openClient } from './helpers.ts'
 const REDIS = { skip: skipWithout('redis-server') }
 const NATS = { skip: skipWithout('nats-server') }
 
-void t.test('on Redis, the chat acknowledges only what is published', REDIS, async (t) => {
+void t.test('on Redis, the chat acknowledges only what is published', { ...REDIS }, async (t) => {
   const { port } = await startRedis(t)
   const node = await startBusyNode(t, port, (app) => app.register(loadPlugin('chat/chat')))
   const ann = await enter(t, node)
@@ -29,7 +29,7 @@ void t.test('on Redis, the chat acknowledges only what is published', REDIS, asy
   t.equal(await say(ann, 'two'), 1013)
 })
 
-void t.test('on NATS, both chats acknowledge only what is published', NATS, async (t) => {
+void t.test('on NATS, both chats acknowledge only what is published', { ...NATS }, async (t) => {
   const nats = await natsHarness(t)
   const createEngine = async (port: number) => natsEngine(await openNats(t, port))
   const node = await startBusyNode(t, nats.port, addChats, { createEngine })
@@ -47,7 +47,9 @@ void t.test('on NATS, both chats acknowledge only what is published', NATS, asyn
   await nats.thawBroker!()
 })
 
-void t.test('on NATS, a message that a dead link has lost is sent again', NATS, async (t) => {
+void t.test('on NATS, a message that a dead link has lost is sent again', {
+  ...NATS
+}, async (t) => {
   const nats = await natsHarness(t)
   const createEngine = async (port: number) => natsEngine(await openNats(t, port))
   const node = await startBusyNode(t, nats.port, addChats, { createEngine })
@@ -74,7 +76,7 @@ void t.test('on NATS, a message that a dead link has lost is sent again', NATS, 
   t.strictSame(refsOf(reader), ['one', 'two'])
 })
 
-void t.test('on NATS, messages with the same ref reach different rooms', NATS, async (t) => {
+void t.test('on NATS, messages with the same ref reach different rooms', { ...NATS }, async (t) => {
   const nats = await natsHarness(t)
   const createEngine = async (port: number) => natsEngine(await openNats(t, port))
   const node = await startBusyNode(t, nats.port, addChats, { createEngine })

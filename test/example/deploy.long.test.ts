@@ -27,7 +27,9 @@ async function startServers (t: Test) {
   return { server, start, readLobby }
 }
 
-void t.test('a restart fails no call of the chat, even without retries', withRedis, async (t) => {
+void t.test('a restart fails no call of the chat, even without retries', {
+  ...withRedis
+}, async (t) => {
   const { server, start, readLobby } = await startServers(t)
   const api = apiOf(openClient(t, server.ws('/ws/rooms?nick=ann'), { handover: true }))
   const sent: string[] = []
@@ -55,7 +57,9 @@ void t.test('a restart fails no call of the chat, even without retries', withRed
   t.strictSame(await readLobby(), sent)
 })
 
-void t.test('a shutdown handles the chat messages of a plain client', withRedis, async (t) => {
+void t.test('a shutdown handles the chat messages of a plain client', {
+  ...withRedis
+}, async (t) => {
   const { server, readLobby } = await startServers(t)
   const ann = await connect(t, server.ws('/ws/chat/lobby?nick=ann'))
   t.match(await ann.nextJson(), { event: 'here' })

@@ -10,7 +10,7 @@ const options = { skip: skipWithout('firefox-esr'), timeout: 220_000 }
 const DONE = '[data-column=done] .card-title'
 const MESSAGES = '#messages .text'
 
-void t.test('the kanban board in Firefox', options, async (t) => {
+void t.test('the kanban board in Firefox', { ...options }, async (t) => {
   const { port } = await startExample(t)
   const network = await startProxy(t, port)
   const firefox = await Firefox.start(t)
@@ -58,7 +58,7 @@ void t.test('the kanban board in Firefox', options, async (t) => {
   t.strictSame(firefox.problems, [])
 })
 
-void t.test('the chat in Firefox shows each message once', options, async (t) => {
+void t.test('the chat in Firefox shows each message once', { ...options }, async (t) => {
   const server = await startExample(t)
   const network = await startProxy(t, server.port)
   const firefox = await Firefox.start(t)

@@ -13,7 +13,7 @@ import {
 
 interface Node { readonly port: number }
 
-const options = { skip: skipWithout('postgres') }
+const skip = skipWithout('postgres')
 
 let database: ReturnType<typeof startPostgres> | undefined
 
@@ -50,7 +50,7 @@ async function startGame (t: Teardown) {
   return { db, ...await startPlugin(t, 'recipes/takeover-postgres', { options: { db } }) }
 }
 
-void t.test('takeover: continues on another node, also after a crash', options, async (t) => {
+void t.test('takeover: continues on another node, also after a crash', { skip }, async (t) => {
   const { port } = await createTable(t, 'player')
   const [one, two] = await startProcesses(t, 2, port, 'takeover-postgres')
   const laptop = await play(t, one!)
@@ -67,7 +67,7 @@ void t.test('takeover: continues on another node, also after a crash', options, 
   t.strictSame(await act(tablet, 'pay'), { steps: 1, coins: 7 }, 'only the unsaved step is lost')
 })
 
-void t.test('takeover: a laptop that wakes up does not replace the phone', options, async (t) => {
+void t.test('takeover: a laptop that wakes up does not replace the phone', { skip }, async (t) => {
   const server = await startGame(t)
   const proxy = await startProxy(t, server.port)
   const laptop = await play(t, proxy)
@@ -82,19 +82,21 @@ void t.test('takeover: a laptop that wakes up does not replace the phone', optio
   t.strictSame(server.logs, [])
 })
 
-void t.test('takeover: charges a retried payment once', options, async (t) => {
+void t.test('takeover: charges a retried payment once', { skip }, async (t) => {
   const server = await startGame(t)
   await act(await play(t, server), 'pay', { ref: 'a' })
   t.strictSame(await act(await play(t, server), 'pay', { ref: 'a' }), { steps: 0, coins: 9 })
 })
 
-void t.test('takeover: rejects a payment without coins', options, async (t) => {
+void t.test('takeover: rejects a payment without coins', { skip }, async (t) => {
   const ann = await play(t, await startGame(t))
   for (let coins = 10; coins > 0; coins--) await act(ann, 'pay')
   t.match(await errorOf(act(ann, 'pay')), { statusCode: 402 })
 })
 
-void t.test('takeover: does not charge a payment that the database rejects', options, async (t) => {
+void t.test('takeover: does not charge a payment that the database rejects', {
+  skip
+}, async (t) => {
   const server = await startGame(t)
   const ann = await play(t, server)
   await act(ann, 'walk')
@@ -114,7 +116,7 @@ async function startAuction (t: Teardown) {
   return { db, ...await startPlugin(t, 'recipes/auction', { options: { db } }) }
 }
 
-void t.test('auction: rejects low and invalid bids, and accepts a retry', options, async (t) => {
+void t.test('auction: rejects low and invalid bids, and accepts a retry', { skip }, async (t) => {
   const server = await startAuction(t)
   const [ann, bob] = [openBidder(t, server, 'ann'), openBidder(t, server, 'bob')]
   const lot = await bid(ann, 10)
@@ -124,7 +126,7 @@ void t.test('auction: rejects low and invalid bids, and accepts a retry', option
   t.match(await bid(bob, 11), { price: 11, bidder: 'bob', version: lot.version + 1 })
 })
 
-void t.test('auction: a bidder can have the id of a real login', options, async (t) => {
+void t.test('auction: a bidder can have the id of a real login', { skip }, async (t) => {
   const bidder = 'ann@example.com'
   const { db } = await createTable(t, 'room')
   const server = await startPlugin(t, 'recipes/auction', {
@@ -136,7 +138,7 @@ void t.test('auction: a bidder can have the id of a real login', options, async 
   t.hasStrict(await bid(openBidder(t, server, 'ann'), 10), { price: 10, bidder })
 })
 
-void t.test('auction: rejects a bid after the deadline', options, async (t) => {
+void t.test('auction: rejects a bid after the deadline', { skip }, async (t) => {
   const server = await startAuction(t)
   const ann = openBidder(t, server, 'ann')
   await bid(ann, 10)
@@ -145,7 +147,7 @@ void t.test('auction: rejects a bid after the deadline', options, async (t) => {
   t.match(await apiOf(ann).read({ id: 'vase' }), { price: 10, dueAt: null })
 })
 
-void t.test('auction: a watcher gets the current lot after a reconnect', options, async (t) => {
+void t.test('auction: a watcher gets the current lot after a reconnect', { skip }, async (t) => {
   const server = await startAuction(t)
   const proxy = await startProxy(t, server.port)
   const room = await joinRoom(openBidder(t, proxy, 'ann'), WATCH)
@@ -156,7 +158,7 @@ void t.test('auction: a watcher gets the current lot after a reconnect', options
   t.match(room.joins[1]?.result, { price: 10, bidder: 'bob' })
 })
 
-void t.test('auction: has one winner when one of three nodes is killed', options, async (t) => {
+void t.test('auction: has one winner when one of three nodes is killed', { skip }, async (t) => {
   const { db, port } = await createTable(t, 'room')
   const nodes = await startProcesses(t, 3, port, 'auction', { openMs: 3_600_000 })
   const watchers = await Promise.all(

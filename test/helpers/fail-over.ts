@@ -14,7 +14,7 @@ const options = { skip: skipWithout('redis-server'), timeout: 280_000 }
 
 /** Tests failover in a Redis Cluster. `names` selects the client libraries. */
 export function testClusterFailOver (t: Test, names: RegExp): void {
-  void t.test('publications survive a Redis Cluster failover', options, async (t) => {
+  void t.test('publications survive a Redis Cluster failover', { ...options }, async (t) => {
     const cluster = await startRedisCluster(t)
     for (const [name, create] of Object.entries(CLUSTER_CLIENTS)) {
       if (!names.test(name)) continue
@@ -34,7 +34,7 @@ export function testClusterFailOver (t: Test, names: RegExp): void {
 }
 
 export function testSentinelFailOver (t: Test, names: RegExp): void {
-  void t.test('publications survive a Redis Sentinel failover', options, async (t) => {
+  void t.test('publications survive a Redis Sentinel failover', { ...options }, async (t) => {
     for (const [name, create] of Object.entries(SENTINEL_CLIENTS)) {
       if (!names.test(name)) continue
       await t.test(name, async (t) => {

@@ -18,7 +18,7 @@ import {
   APPENDERS, countHeld, lines, open, startRooms, textsFor, type RoomsSpec
 } from './helpers.ts'
 
-const withRedis = { skip: skipWithout('redis-server') }
+const skip = skipWithout('redis-server')
 const UNAVAILABLE = { statusCode: 503, code: 'SERVICE_UNAVAILABLE', message: 'Service Unavailable' }
 
 /** Starts rooms on a Redis that the test can disconnect. */
@@ -41,7 +41,7 @@ async function startOnRedis (t: Teardown, spec: RoomsSpec) {
   }
 }
 
-void t.test('during an outage only the new join fails, with 503', withRedis, async (t) => {
+void t.test('during an outage only the new join fails, with 503', { skip }, async (t) => {
   const { peer, websock, logs, goDown, goUp } = await startOnRedis(t, {
     handler: { mapError: () => statusError(400) }
   })
@@ -57,7 +57,7 @@ void t.test('during an outage only the new join fails, with 503', withRedis, asy
   t.strictSame(logs.filter(({ msg }) => msg === 'a websocket callback failed'), [])
 })
 
-void t.test('a join that catches the outage still fails with 503', withRedis, async (t) => {
+void t.test('a join that catches the outage still fails with 503', { skip }, async (t) => {
   const { peer, goDown } = await startOnRedis(t, {
     joins: {
       async careful (_message, _state, ws) {
@@ -71,7 +71,7 @@ void t.test('a join that catches the outage still fails with 503', withRedis, as
   t.equal(await peer.state(), null)
 })
 
-void t.test('a join that awaits ws.subscriptionReady fails with 503', withRedis, async (t) => {
+void t.test('a join that awaits ws.subscriptionReady fails with 503', { skip }, async (t) => {
   const { peer, websock, logs, goDown, goUp } = await startOnRedis(t, {
     joins: {
       async snapshot (_message, _state, ws) {
@@ -90,7 +90,7 @@ void t.test('a join that awaits ws.subscriptionReady fails with 503', withRedis,
   t.strictSame(logs.filter(({ msg }) => msg === 'a websocket callback failed'), [])
 })
 
-void t.test('an unconfirmed ws.append closes with 1013 and no reply', withRedis, async (t) => {
+void t.test('an unconfirmed ws.append closes with 1013 and no reply', { skip }, async (t) => {
   const unhandled = watchProcess(t, 'unhandledRejection')
   const { server, logs, goDown } = await startOnRedis(t, { requests: APPENDERS })
   await goDown()
@@ -105,7 +105,7 @@ void t.test('an unconfirmed ws.append closes with 1013 and no reply', withRedis,
   t.strictSame(logs.filter(({ msg }) => msg === 'a websocket callback failed'), [])
 })
 
-void t.test('ws.append outlasts a short outage', withRedis, async (t) => {
+void t.test('ws.append outlasts a short outage', { skip }, async (t) => {
   const { peer, goDown, goUp } = await startOnRedis(t, { requests: APPENDERS })
   const joined = await open(peer, 'a')
   await goDown()
@@ -121,7 +121,7 @@ void t.test('ws.append outlasts a short outage', withRedis, async (t) => {
 })
 
 void t.test('appends that cross a Sentinel failover arrive once and in order', {
-  ...withRedis, timeout: 120_000
+  skip, timeout: 120_000
 }, async (t) => {
   const sentinels = await startSentinels(t)
   const engine = redisEngine(SENTINEL_CLIENTS['ioredis 6 sentinel']!([sentinels.sentinel.port]))

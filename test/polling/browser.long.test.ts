@@ -41,7 +41,7 @@ async function start (t: Test): Promise<TestServer & { received: unknown[] }> {
   return { ...server, received }
 }
 
-void t.test('six tabs send without waiting for a poll to expire', options, async (t) => {
+void t.test('six tabs send without waiting for a poll to expire', { ...options }, async (t) => {
   const { app, http, received } = await start(t)
   const { page } = await openPage(t, http('/'))
   const tabs = [page]
@@ -63,7 +63,9 @@ void t.test('six tabs send without waiting for a poll to expire', options, async
   t.equal(app.websock.stats().routes['/ws']?.accepted, 6)
 })
 
-void t.test('delivers a message of a pagehide listener, and then closes', options, async (t) => {
+void t.test('delivers a message of a pagehide listener, and then closes', {
+  ...options
+}, async (t) => {
   const { app, http, received } = await start(t)
   const { page } = await openPage(t, http('/'))
   await page.evaluate('start()')
@@ -76,7 +78,9 @@ void t.test('delivers a message of a pagehide listener, and then closes', option
   t.strictSame(app.websock.stats().routes['/ws']?.closed.remote, { 1001: 1 })
 })
 
-void t.test('a page of another origin cannot choose X-Forwarded-Host', options, async (t) => {
+void t.test('a page of another origin cannot choose X-Forwarded-Host', {
+  ...options
+}, async (t) => {
   const { app, http, port } = await start(t)
   const { page } = await openPage(t, `http://localhost:${port}/`)
   const send = (body: string, headers: Record<string, string>): Promise<number | string> =>
