@@ -1,11 +1,13 @@
 import { once } from 'node:events'
-import { mock } from 'node:test'
 import t from 'tap'
+import { expireTimers } from '../helpers/expire-timers.ts'
+import { collectGarbage } from '../helpers/memory.ts'
 import type { Teardown, TestServer } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
 import { createNetwork, joinRoom, openClient, startPlugin, type Room } from './helpers.ts'
 
 const ID = '0123456789abcdef'
+const MAX_RESPONSE_MS = 300_000
 const text = (text: string) => ({ event: 'text', text })
 const end = (failed: boolean) => ({ event: 'end', failed })
 
@@ -83,19 +85,40 @@ void t.test('ends the response of a stopped process at its deadline', async (t) 
   t.equal(cluster.runs, 1)
 })
 
-void t.test('fails a response whose model ends without an error at the timeout', async (t) => {
-  const timeout = new AbortController()
-  const mocked = mock.method(AbortSignal, 'timeout', () => timeout.signal)
-  t.teardown(() => mocked.mock.restore())
-  const node = await createCluster(t, async function * (signal) {
+const SLOW_MODELS = {
+  'ends without an error when it is aborted': async function * (signal: AbortSignal) {
     yield 'one'
     if (!signal.aborted) await once(signal, 'abort')
-  }).startNode()
-  const page = await visit(t, node)
-  await until(() => page.messages.length === 1)
-  timeout.abort()
-  t.strictSame(await readToEnd(page), [text('one'), end(true)])
-})
+  },
+  'continues after it is aborted': async function * (signal: AbortSignal) {
+    yield 'one'
+    if (!signal.aborted) await once(signal, 'abort')
+    yield 'too late'
+  }
+}
+
+for (const [behaviour, generate] of Object.entries(SLOW_MODELS)) {
+  void t.test(`after a garbage collection, times out a model that ${behaviour}`, async (t) => {
+    const expireResponse = expireTimers(t, MAX_RESPONSE_MS)
+    let isRunning = true
+    const node = await createCluster(t, async function * (signal) {
+      try {
+        yield * generate(signal)
+      } finally {
+        isRunning = false
+      }
+    }).startNode()
+    const page = await visit(t, node)
+    await until(() => page.messages.length === 1)
+
+    await collectGarbage()
+    // The writer's timer is older than that of the reader, which would not stop the model.
+    await expireResponse()
+    t.strictSame(await readToEnd(page), [text('one'), end(true)])
+    t.equal(isRunning, false)
+    t.match(node.logs, [{ err: { name: 'TimeoutError' } }])
+  })
+}
 
 void t.test('rejects an invalid id before it claims it or runs the model', async (t) => {
   const cluster = createCluster(t, async function * () { yield 'one' })

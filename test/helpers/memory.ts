@@ -6,15 +6,19 @@ export const KIB = 1024
 export const MIB = 1024 * KIB
 
 setFlagsFromString('--expose-gc')
-const collectGarbage = runInNewContext('gc') as () => void
+const gc = runInNewContext('gc') as () => void
 
-/** Returns the bytes that the process uses after garbage collection: heap and buffers. */
-export async function usedMemory (): Promise<number> {
+export async function collectGarbage (): Promise<void> {
   // V8 frees buffers in the background. The second collection waits for the first one's work.
   for (let pass = 0; pass < 2; pass++) {
     await nextTurn()
-    collectGarbage()
+    gc()
   }
+}
+
+/** Returns the bytes that the process uses after garbage collection: heap and buffers. */
+export async function usedMemory (): Promise<number> {
+  await collectGarbage()
   const { heapUsed, external } = process.memoryUsage()
   return heapUsed + external
 }
