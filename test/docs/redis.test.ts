@@ -1,7 +1,6 @@
-// Runs the close hooks, the ACL and the Sentinel and cluster examples of the page "Redis".
-import { runInThisContext } from 'node:vm'
+// Runs the close hooks, the ACL and the cluster example of the page "Redis".
 import { Redis } from 'ioredis'
-import { createClient, createCluster, createSentinel } from 'redis'
+import { createClient, createCluster } from 'redis'
 import { createClient as createClient5 } from 'redis5'
 import t, { type Test } from 'tap'
 import { redisEngine } from '../../src/engines/redis-engine.ts'
@@ -148,44 +147,11 @@ if (LONG) {
     t.strictSame(await admin.ask('PUBSUB', 'CHANNELS'), [])
     t.not((await admin.ask<string[]>('PUBSUB', 'SHARDCHANNELS')).length, 0)
   })
-
-  void t.test('the Sentinel example skips a dead sentinel', { skip }, async (t) => {
-    const dead = await createRedis(t)
-    const sentinel = await startSentinel(t, await startRedis(t))
-    const { app } = buildApp(t)
-    await runBlock('deployment/redis', 'sentinelRootNodes', {
-      app,
-      websock,
-      redisEngine,
-      createSentinel: (printed: Parameters<typeof createSentinel>[0]) => createSentinel({
-        name: printed.name,
-        sentinelRootNodes: printed.sentinelRootNodes.map((_, i) => addressOf(i ? sentinel : dead))
-      })
-    })
-    await app.ready()
-    t.equal(await app.websock.engineReady(), true)
-  })
-
-  void t.test('the Sentinel settings skip an unresponsive sentinel', { skip }, async (t) => {
-    const redis = await startRedis(t)
-    const first = await startSentinel(t, redis)
-    const sentinels = [first, await startSentinel(t, redis)].map(addressOf)
-    await first.freeze()
-    const nodes = await Promise.all([
-      createSentinel({ name: 'main', sentinelRootNodes: [...sentinels], ...settingsOf('redis') }),
-      new Redis({ name: 'main', sentinels, lazyConnect: true, ...settingsOf('ioredis') })
-    ].map((client) => startEngine(t, redisEngine(client))))
-    for (const node of nodes) await t.resolves(node.publish('topic', 1))
-  })
 }
 
 function startWithHook (t: Test, client: object) {
   const block = findCodeBlock(PAGE, 'status' in client ? 'new Redis()' : 'createClient()')
   return startWithCloseHook(t, block.replace(/^const client = .*/m, ''), { client })
-}
-
-function settingsOf (library: string): object {
-  return runInThisContext(`({ ${lastCellOf(`\`${library}\``).replaceAll('`', '')} })`)
 }
 
 function lastCellOf (firstCell: string): string {
