@@ -8,7 +8,7 @@ import t from 'tap'
 import { findFreePort } from '../helpers/brokers.ts'
 import { connect, refused, type Client } from '../helpers/client.ts'
 import { startProgram } from '../helpers/example.ts'
-import { lockedVersionOf } from '../helpers/npm.ts'
+import { pin } from '../helpers/npm.ts'
 import { pack } from '../helpers/pack.ts'
 import { CAMPAIGN } from '../helpers/scale.ts'
 import type { Teardown } from '../helpers/server.ts'
@@ -18,7 +18,6 @@ import { namedBlocksOf, readPage } from './pages.ts'
 // Follows the guide "Structuring an app" in an empty folder, with the packed package and the npm
 // registry. The guide's files are saved unchanged.
 
-const FASTIFY_CLI_VERSION = '8.0.2'
 /** Node 20 has a global WebSocket only behind a flag. */
 const CLIENT_FLAGS = 'WebSocket' in globalThis ? [] : ['--experimental-websocket']
 
@@ -39,7 +38,8 @@ void t.test('the app compiles after the install commands', async (t) => {
   // One installation is faster than one for each command.
   const packages = [...create.matchAll(/^npm install (?:--save-dev )?(.*)$/gm)]
     .flatMap(([, names = '']) => names.split(' '))
-    .map((name) => name.endsWith('.tgz') ? tarball : pin(name))
+    // Only the campaigns install the newest versions, as a reader does.
+    .map((name) => name.endsWith('.tgz') ? tarball : CAMPAIGN ? name : pin(name))
   await run(`npm install --no-audit --no-fund ${packages.join(' ')}`, process.env)
   for (const { name, text } of namedBlocksOf(page)) await writeFile(join(project, name), text)
   await t.resolves(run(compile))
@@ -148,10 +148,4 @@ async function run (
 ): Promise<string> {
   const { stdout } = await promisify(execFile)('bash', ['-ec', commands], { cwd: project, env })
   return stdout
-}
-
-/** Only the campaigns install the newest versions, as a reader does. */
-function pin (name: string): string {
-  if (CAMPAIGN) return name
-  return `${name}@${name === 'fastify-cli' ? FASTIFY_CLI_VERSION : lockedVersionOf(name)}`
 }

@@ -8,7 +8,7 @@ import t from 'tap'
 import { openPage, skipWithout } from '../helpers/browser.ts'
 import { refused } from '../helpers/client.ts'
 import { startProgram } from '../helpers/example.ts'
-import { lockedVersionOf, runNpm } from '../helpers/npm.ts'
+import { pin, runNpm } from '../helpers/npm.ts'
 import { pack } from '../helpers/pack.ts'
 import { CAMPAIGN } from '../helpers/scale.ts'
 import { watchOutput } from './output.ts'
@@ -17,7 +17,6 @@ import { namedBlocksOf, readPage } from './pages.ts'
 const README = readPage('README.md')
 const QUICK_START = readPage('docs/getting-started/quick-start.md')
 const CLIENT_FILE = 'fastify-websock/dist/client/index.mjs'
-const TSX_VERSION = '4.23.16'
 /** Node 20 has a global WebSocket only behind a flag. */
 const FLAGS = 'WebSocket' in globalThis ? [] : ['--experimental-websocket']
 /** What `npx tsx` runs, in one process that a test can kill. */
@@ -34,7 +33,9 @@ void t.test('the examples run in an empty folder below another project', async (
 
   const [commands = '', packages = ''] = /^npm init -y\nnpm install (.+)$/m.exec(README) ?? []
   t.ok(QUICK_START.includes(`${commands}\n`), 'the quick start has the same commands')
-  const names = packages.split(' ').map((name) => name.endsWith('.tgz') ? tarball : pin(name))
+  // Only the campaigns install the newest versions, as a reader does.
+  const names = packages.split(' ')
+    .map((name) => name.endsWith('.tgz') ? tarball : CAMPAIGN ? name : pin(name))
   runNpm(project, 'init', '-y')
   runNpm(project, 'install', '--no-audit', '--no-fund', ...names)
   t.equal(existsSync(join(dir, 'node_modules')), false, 'the other project is unchanged')
@@ -95,10 +96,4 @@ void t.test('the examples run in an empty folder below another project', async (
 
 function blockOf (page: string, name: string): string {
   return namedBlocksOf(page).find((block) => block.name === name)?.text ?? ''
-}
-
-/** Only the campaigns install the newest versions, as a reader does. */
-function pin (name: string): string {
-  if (CAMPAIGN) return name
-  return `${name}@${name === 'tsx' ? TSX_VERSION : lockedVersionOf(name)}`
 }

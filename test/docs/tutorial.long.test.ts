@@ -8,6 +8,7 @@ import t from 'tap'
 import { findFreePort, startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { startProgram } from '../helpers/example.ts'
+import { parsePackage } from '../helpers/npm.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { watchOutput } from './output.ts'
 import { readPage, ROOT } from './pages.ts'
@@ -36,7 +37,7 @@ void t.test('every step compiles, with TypeBox and with zod', async (t) => {
   t.equal(blocks.length, 8, 'this file runs every block of commands')
   await run(create.replaceAll(/^npm install .*$/gm, ''))
   for (const [, names = ''] of page.matchAll(/^npm install (?:--save-dev )?(.*)/gm)) {
-    for (const name of names.split(' ')) {
+    for (const { name } of names.split(' ').map(parsePackage)) {
       await link(name.replace(/^.*\/(fastify-websock)-\S+\.tgz$/, '$1'))
     }
   }

@@ -8,13 +8,12 @@ import { namedBlocksOf, RECIPES } from '../docs/pages.ts'
 import { createFolder } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { startProgram } from '../helpers/example.ts'
-import { lockedVersionOf, runNpm } from '../helpers/npm.ts'
+import { pin, runNpm } from '../helpers/npm.ts'
 import { pack } from '../helpers/pack.ts'
 import { startPostgres } from '../helpers/postgres.ts'
 import { apiOf, errorOf, openClient, sendJson } from './helpers.ts'
 
 const MIKRO_ORM_VERSIONS = ['6.6.17', '7.2.16']
-const TSX_VERSION = '4.23.16'
 
 // Each test installs from the npm registry.
 t.setTimeout(600_000)
@@ -69,11 +68,10 @@ async function createProject (t: Test, version: string): Promise<string> {
   const project = join(folder, 'project')
   mkdirSync(project)
 
-  const locked = ['fastify', '@fastify/request-context', '@types/node']
-    .map((name) => `${name}@${lockedVersionOf(name)}`)
+  const pinned = ['fastify', '@fastify/request-context', '@types/node', 'tsx'].map(pin)
   const orm = [`@mikro-orm/core@${version}`, `@mikro-orm/postgresql@${version}`]
   const options = ['--prefix', project, '--no-audit', '--no-fund', '--loglevel=error']
-  runNpm(project, 'install', ...options, tarball, `tsx@${TSX_VERSION}`, ...locked, ...orm)
+  runNpm(project, 'install', ...options, tarball, ...pinned, ...orm)
   runNpm(project, 'pkg', 'set', 'type=module')
 
   const recipe = join(project, 'node_modules/fastify-websock', RECIPES, 'call-scope')

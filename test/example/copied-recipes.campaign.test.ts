@@ -9,12 +9,11 @@ import { createFolder, startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { connect } from '../helpers/client.ts'
 import { startProgram } from '../helpers/example.ts'
-import { lockedVersionOf, runNpm } from '../helpers/npm.ts'
+import { pin, runNpm } from '../helpers/npm.ts'
 import { pack } from '../helpers/pack.ts'
 import { untilAnswered } from '../helpers/until.ts'
 import { sendJson } from './helpers.ts'
 
-const TSX_VERSION = '4.23.16'
 /** What `npx tsx` runs, in one process that a test can kill. */
 const TSX = ['--import', 'tsx']
 /** Without tap's variables, which would instrument a child process. */
@@ -46,10 +45,6 @@ async function createProject (t: Test, recipe: string): Promise<string> {
     writeFileSync(join(project, name), text.replace('port: 3000', 'port: 0'))
   }
   return project
-}
-
-function pin (name: string): string {
-  return `${name}@${name === 'tsx' ? TSX_VERSION : lockedVersionOf(name)}`
 }
 
 void t.test('the game room, its client and its test run in an empty project', async (t) => {
