@@ -6,7 +6,8 @@ import { until } from './until.ts'
 interface Timer extends NodeJS.Timeout {
   readonly _idleTimeout: number
   readonly _destroyed: boolean
-  readonly _onTimeout: () => void
+  readonly _onTimeout: (...args: unknown[]) => void
+  readonly _timerArgs: unknown[] | undefined
 }
 
 /**
@@ -26,8 +27,8 @@ export function expireTimers (t: Teardown, ms: number): () => Promise<void> {
   return async () => {
     await until(() => findPending() !== undefined, `a timer of ${ms} ms`)
     const timer = findPending()!
-    const { _onTimeout: task } = timer
+    const { _onTimeout: task, _timerArgs: args = [] } = timer
     clearTimeout(timer)
-    task()
+    task(...args)
   }
 }
