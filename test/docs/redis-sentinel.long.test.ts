@@ -26,14 +26,24 @@ void t.test('the example skips a dead sentinel', { skip }, async (t) => {
   const sentinels = [await createRedis(t), ...await startSentinels(t, 2)]
   const { app, printed } = await runExample(t, sentinels)
   t.equal(printed.sentinelRootNodes.length, sentinels.length, 'it lists three sentinels')
-  t.equal(await app.websock.engineReady(PATIENT), true)
+  t.equal(await app.websock.engineReady(), true)
+})
+
+void t.test('the example pings an idle sentinel before its socket times out', {
+  skip
+}, async (t) => {
+  const { printed } = await runExample(t, await startSentinels(t, 1))
+  const { pingInterval, socket } = printed.sentinelClientOptions!
+  t.ok(pingInterval! < socket!.socketTimeout!)
 })
 
 void t.test('the example skips a frozen sentinel', { skip }, async (t) => {
   const sentinels = await startSentinels(t, 3)
   await sentinels[0]!.freeze()
-  const { app } = await runExample(t, sentinels)
+  const { app, client } = await runExample(t, sentinels)
   t.equal(await app.websock.engineReady(PATIENT), true)
+  const node = await startEngine(t, redisEngine(client))
+  await t.resolves(node.publish('topic', 1))
 })
 
 void t.test('the example skips two of five sentinels that accept no connection', {
