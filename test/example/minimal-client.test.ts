@@ -15,7 +15,7 @@ const EMPTY = Object.assign(new Error('empty'), { statusCode: 422, code: 'EMPTY'
 
 const lobby = topic('lobby', { keep: { messages: 100, ms: 60_000 } })
 
-/** Like the WebSocket of Node before 22.24, it emits only `error` if it never opens. */
+/** Like the WebSocket of Node 22.23, it emits only `error` if it never opens. */
 class SocketWithoutClose extends WebSocket {
   #hasOpened = false
 
