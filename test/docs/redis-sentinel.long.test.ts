@@ -1,4 +1,4 @@
-// Runs the section "Sentinel" of the page "Redis".
+// Runs the section "Sentinel" of the page "Redis", and the ACL for its client.
 import { connect } from 'node:net'
 import { runInThisContext } from 'node:vm'
 import { Redis } from 'ioredis'
@@ -9,6 +9,7 @@ import websock from '../../src/index.ts'
 import { createRedis, startRedis, type Broker } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { startEngine } from '../helpers/engines.ts'
+import { connectAdmin } from '../helpers/redis-clients.ts'
 import { addressOf, startSentinel } from '../helpers/redis-sentinel.ts'
 import { buildApp } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
@@ -79,14 +80,40 @@ void t.test('the setting for ioredis skips a frozen sentinel', { skip }, async (
   await t.resolves(node.publish('topic', 1))
 })
 
+void t.test('a user with only the rights in the ACL table connects', { skip }, async (t) => {
+  const sentinel = await startSentinel(t, await startRedis(t))
+  const admin = await connectAdmin(t, sentinel.port)
+  await admin.ask('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', ...readAclRules())
+  await admin.ask('ACL', 'SETUSER', 'default', 'off')
+  const credentials = { username: 'app', password: 'secret' }
+  const { app, client, logs } = await runExample(t, [sentinel], credentials)
+  t.equal(await app.websock.engineReady(PATIENT), true)
+  await client.connect()
+  t.teardown(() => client.destroy())
+  t.equal(await client.set('key', 'value'), 'OK')
+
+  // A client connects even without the right to ping or subscribe, so ask the sentinel.
+  const pingingSubscriber = /flags=P .*cmd=ping user=app/
+  await until(async () => pingingSubscriber.test(await admin.ask('CLIENT', 'LIST')))
+  t.strictSame(await admin.ask('ACL', 'LOG'), [], 'the sentinel has denied nothing')
+  t.strictSame(logs, [])
+})
+
+/** Returns the row for the user in `sentinelClientOptions` as arguments of ACL SETUSER. */
+function readAclRules (): string[] {
+  const row = /^\| The user in `sentinelClientOptions` \| `(.+)` \| (.+) \|$/m
+  const [, channels, commands] = row.exec(readPage('docs/deployment/redis.md'))!
+  return [channels!, ...commands!.split(', ').map((command) => `+${command.replace(' ', '|')}`)]
+}
+
 async function startSentinels (t: Test, count: number): Promise<Broker[]> {
   const redis = await startRedis(t)
   const start = () => startSentinel(t, redis, ['--tcp-backlog', `${BACKLOG}`])
   return await Promise.all(Array.from({ length: count }, start))
 }
 
-/** Runs the block with all its options, and replaces only the addresses. */
-async function runExample (t: Test, sentinels: Broker[]) {
+/** Runs the block with all its options, but with the addresses and credentials of `sentinels`. */
+async function runExample (t: Test, sentinels: Broker[], credentials = {}) {
   const { app, logs } = buildApp(t)
   let printed!: Parameters<typeof createSentinel>[0]
   let client!: ReturnType<typeof createSentinel>
@@ -96,7 +123,11 @@ async function runExample (t: Test, sentinels: Broker[]) {
     redisEngine,
     createSentinel (options: typeof printed) {
       printed = options
-      client = createSentinel({ ...options, sentinelRootNodes: sentinels.map(addressOf) })
+      client = createSentinel({
+        ...options,
+        sentinelRootNodes: sentinels.map(addressOf),
+        sentinelClientOptions: { ...options.sentinelClientOptions, ...credentials }
+      })
       return client
     }
   })

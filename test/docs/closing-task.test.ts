@@ -1,0 +1,91 @@
+// Runs the line with which the guide on background jobs ends a task that closes its connection.
+import { once } from 'node:events'
+import type { Test } from 'tap'
+import type { WebsocketOptions } from '../../src/index.ts'
+import { pass } from '../connection/shutdown-helpers.ts'
+import { connect, type Client } from '../helpers/client.ts'
+import { startRoute } from '../helpers/server.ts'
+import { gate, until } from '../helpers/until.ts'
+import { test } from '../pubsub/frozen-clock.ts'
+import { readPage } from './pages.ts'
+import { runCode } from './run-block.ts'
+
+const LAST_LINE = /end the task with `(.+?)`/.exec(readPage('docs/guides/background-jobs.md'))![1]!
+const HANDLING_MS = 100
+
+test('finished work closes with 1000, after its messages', async (t) => {
+  const { client } = await startTask(t, async (_signal, ws) => ws.send('done'))
+  t.equal(await client.next(), 'done')
+  t.equal(await closeCodeOf(client), 1000)
+})
+
+test('failed work is logged, and closes with 1011', async (t) => {
+  const { client, logs } = await startTask(t, async () => { throw new Error('unavailable') })
+  t.equal(await closeCodeOf(client), 1011)
+  t.strictSame(logs.map(({ err }) => err?.message), ['unavailable'])
+})
+
+// The signal is aborted while the connection is still open, so this needs `!signal.aborted`.
+for (const shutdownMessages of ['drop', 'finish'] as const) {
+  test(`a drain with '${shutdownMessages}' closes unfinished work with 1012`, async (t, clock) => {
+    const work = (signal: AbortSignal) => once(signal, 'abort')
+    const { app, client, logs } = await startTask(t, work, { shutdownMessages })
+    const drained = app.websock.drain()
+    await pass(clock, 1500)
+    t.equal(await closeCodeOf(client), 1012)
+    await clock.runUntilSettled(drained)
+    t.strictSame(logs, [])
+  })
+}
+
+// The close frame is sent before the signal is aborted, so this needs `await ws.drained()`.
+test("a drain with 'finish' loses no message of a client without handover", async (t, clock) => {
+  const finished = gate()
+  let taskSignal!: AbortSignal
+  function work (signal: AbortSignal): Promise<void> {
+    taskSignal = signal
+    return finished.opened
+  }
+  const { app, client, handled, logs } = await startTask(t, work, { shutdownMessages: 'finish' })
+  const messages = Array.from({ length: 40 }, (_, index) => `${index}`)
+  for (const message of messages) client.send(message)
+  await until(() => app.websock.stats().routes['/']?.messagesReceived === messages.length)
+
+  const drained = app.websock.drain()
+  await pass(clock, 3000)
+  await until(() => client.socket.readyState === client.socket.CLOSING)
+  t.equal(taskSignal.aborted, false)
+  t.ok(handled.length < messages.length, 'messages are still queued when the work ends')
+  finished.open()
+  await pass(clock, 1500)
+  t.equal(await closeCodeOf(client), 1012)
+  await clock.runUntilSettled(drained)
+  t.strictSame(handled, messages)
+  t.strictSame(logs, [])
+})
+
+/** Connects to a route whose task awaits `work`, and then runs the guide's line. */
+async function startTask (
+  t: Test, work: (signal: AbortSignal, ws: any) => Promise<unknown>, options: WebsocketOptions = {}
+) {
+  const handled: string[] = []
+  const server = await startRoute(t, {
+    init (_args, ws) {
+      ws.run(async (signal) => {
+        await work(signal, ws)
+        await runCode(LAST_LINE, { signal, ws })
+      })
+    },
+    async handleIn ({ data }) {
+      await new Promise((resolve) => setTimeout(resolve, HANDLING_MS))
+      handled.push(String(data))
+    }
+  }, { heartbeatIntervalMs: 0, ...options })
+  return { ...server, handled, client: await connect(t, server.url('/')) }
+}
+
+/** Fails if the connection stays open, where `client.closed` would hang on the frozen clock. */
+async function closeCodeOf ({ socket, closed }: Client): Promise<number> {
+  await until(() => socket.readyState === socket.CLOSED)
+  return (await closed).code
+}
