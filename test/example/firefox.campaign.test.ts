@@ -1,5 +1,4 @@
-// The main flows of the kanban board and the chat in Firefox, which paints and reconnects
-// differently from Chromium.
+// The main flows of the demos in Firefox, which paints and reconnects differently from Chromium.
 import t from 'tap'
 import { skipWithout } from '../helpers/browser.ts'
 import { startExample } from '../helpers/example.ts'
@@ -79,4 +78,16 @@ void t.test('the chat in Firefox shows each message once', { ...options }, async
   await bob.goTo(bobsUrl)
   await bob.shows(t, MESSAGES, ['one', 'two', 'three'])
   t.strictSame(firefox.problems, [])
+})
+
+// Firefox restores the fields of a reloaded page before its scripts run.
+void t.test('a reloaded timer ignores an unsubmitted interval', { ...options }, async (t) => {
+  const server = await startExample(t)
+  const firefox = await Firefox.start(t)
+  const page = await firefox.open(server.http('/connection-timer'))
+  await page.type('[name=everyMs]', '0')
+  t.equal(await page.valueIn('[name=everyMs]'), '150000')
+  await page.reload()
+  await page.find('#state[data-state=open]')
+  t.equal(await page.valueIn('[name=everyMs]'), '15000')
 })

@@ -68,6 +68,14 @@ export class FirefoxPage {
     await this.firefox.call('browsingContext.navigate', { context, url, wait: 'complete' })
   }
 
+  async reload (): Promise<void> {
+    await this.firefox.call('browsingContext.reload', { context: this.context, wait: 'complete' })
+  }
+
+  async valueIn (selector: string): Promise<string> {
+    return (await this.#evaluate(`${allOf(selector)}[0].value`)).value
+  }
+
   /** Waits for the first element of a selector whose text contains `text`. */
   async find (selector: string, text = ''): Promise<{ sharedId: string }> {
     const search = `${allOf(selector)}
@@ -87,8 +95,12 @@ export class FirefoxPage {
 
   /** Types into a field, and presses Enter. */
   async submit (selector: string, text: string): Promise<void> {
+    await this.type(selector, text + ENTER)
+  }
+
+  async type (selector: string, text: string): Promise<void> {
     await this.click(selector)
-    await this.#perform('key', [...text, ENTER].flatMap((value) =>
+    await this.#perform('key', [...text].flatMap((value) =>
       [{ type: 'keyDown', value }, { type: 'keyUp', value }]))
   }
 

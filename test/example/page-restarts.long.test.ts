@@ -1,0 +1,26 @@
+// The demos' pages across a restart of their server. `gossip-form.long.test.ts` covers Gossip.
+import t from 'tap'
+import { skipWithout } from '../helpers/browser.ts'
+import { openWithOutage } from './outage.ts'
+
+const skip = skipWithout('chromium')
+
+void t.test('the inbox reconnects soon after a long outage', { skip }, async (t) => {
+  const { page, outage } = await openWithOutage(t, '/inbox')
+  await page.getByRole('button', { name: 'Log in as Ann' }).click()
+  await page.waitForSelector('nav a')
+  await outage.begin()
+  await outage.prolong()
+  await outage.end()
+  await page.waitForSelector('.status[data-status=open]')
+  t.equal(await page.textContent('.status'), 'Online')
+})
+
+void t.test('the timer page reconnects with the submitted interval', { skip }, async (t) => {
+  const { page, outage } = await openWithOutage(t, '/connection-timer?everyMs=2000')
+  await page.waitForSelector('#state[data-state=open]')
+  await page.fill('[name=everyMs]', '700')
+  await outage.begin()
+  const [socket] = await Promise.all([page.waitForEvent('websocket'), outage.end()])
+  t.equal(new URL(socket.url()).searchParams.get('everyMs'), '2000')
+})
