@@ -1,0 +1,96 @@
+// The form with which a visitor sends as a demo game, when that game loses its connection.
+import type { Page } from 'playwright-core'
+import t from 'tap'
+import { openPage, skipWithout } from '../helpers/browser.ts'
+import { startExample } from '../helpers/example.ts'
+import { untilAnswered } from '../helpers/until.ts'
+import { openWithOutage } from './outage.ts'
+
+const skip = skipWithout('chromium')
+
+void t.test('the form sends once the page has reconnected', { skip }, async (t) => {
+  const { page, outage } = await openWithOutage(t, '/gossip')
+  await deliver(page, 'before')
+  await outage.begin()
+  await outage.prolong()
+  await outage.end()
+  await deliver(page, 'after')
+  t.strictSame(await messagesOf(page), ['before', 'after'])
+})
+
+void t.test('the first message of a game survives a long outage', { skip }, async (t) => {
+  const { page, outage } = await openWithOutage(t, '/gossip')
+  await page.waitForSelector('#state[data-state=open]')
+  await page.waitForSelector('#speak')
+  await outage.begin()
+  await submit(page, 'during')
+  await outage.prolong()
+  await outage.end()
+  t.equal(await outcomeOf(page), '')
+})
+
+void t.test('a second Enter does not send the message again', { skip }, async (t) => {
+  const { page, outage } = await openWithOutage(t, '/gossip')
+  const sent = recordSentMessages(page)
+  await deliver(page, 'before')
+  await outage.begin()
+  await submit(page, 'during')
+  await page.press('#text', 'Enter')
+  await outage.end()
+  t.equal(await outcomeOf(page), '')
+  await deliver(page, 'after')
+  t.strictSame(sent, ['before', 'during', 'after'])
+})
+
+void t.test('text that is typed while a message is pending is kept', { skip }, async (t) => {
+  const { page, outage } = await openWithOutage(t, '/gossip')
+  await deliver(page, 'before')
+  await outage.begin()
+  await submit(page, 'during')
+  await submit(page, 'next')
+  await outage.end()
+  t.equal(await outcomeOf(page), '')
+  t.equal(await page.inputValue('#text'), 'next')
+})
+
+void t.test('the form sends after the rate limit has closed its game', { skip }, async (t) => {
+  const { page } = await openPage(t, (await startExample(t)).http('/gossip'))
+  async function flood (): Promise<string> {
+    await submit(page, 'flood')
+    return outcomeOf(page)
+  }
+  await untilAnswered(flood, (outcome) => outcome.includes('4000'), 120_000)
+  await deliver(page, 'calm again')
+  t.equal((await messagesOf(page)).at(-1), 'calm again')
+})
+
+/** Sends a message, and waits until the page shows it and the form is ready again. */
+async function deliver (page: Page, text: string): Promise<void> {
+  await page.waitForSelector('#state[data-state=open]')
+  await submit(page, text)
+  await outcomeOf(page)
+  await page.waitForSelector(`#talk >> text="${text}"`)
+}
+
+async function submit (page: Page, text: string): Promise<void> {
+  await page.fill('#text', text)
+  await page.press('#text', 'Enter')
+}
+
+/** Resolves with the error that the form shows after sending, or with an empty string. */
+function outcomeOf (page: Page): Promise<string> {
+  return untilAnswered(() => page.innerText('#outcome'), (text) => text !== 'sending …', 30_000)
+}
+
+function messagesOf (page: Page): Promise<string[]> {
+  return page.locator('#talk .text').allTextContents()
+}
+
+/** The page's own list can miss a message, if its game reconnects first. */
+function recordSentMessages (page: Page): string[] {
+  const sent: string[] = []
+  page.on('websocket', (socket) => socket.on('framesent', ({ payload: frame }) => {
+    if (frame.includes('channels/send')) sent.push(JSON.parse(String(frame)).payload.message)
+  }))
+  return sent
+}
