@@ -1,6 +1,6 @@
 import { accessSync, constants } from 'node:fs'
 import { delimiter, join } from 'node:path'
-import type { Browser, Page } from 'playwright-core'
+import type { Browser, BrowserContextOptions, Page } from 'playwright-core'
 import tap from 'tap'
 import type { Teardown } from './server.ts'
 
@@ -41,9 +41,10 @@ let browser: Promise<Browser> | undefined
 /** Opens a page in a fresh browser context. `problems` collects the errors it throws or logs. */
 export async function openPage (
   t: Teardown,
-  url: string
+  url: string,
+  options: BrowserContextOptions = {}
 ): Promise<{ page: Page, problems: string[] }> {
-  const context = await (await (browser ??= startBrowser())).newContext()
+  const context = await (await (browser ??= startBrowser())).newContext(options)
   t.teardown(() => context.close())
   context.setDefaultTimeout(60_000)
   const page = await context.newPage()
