@@ -81,6 +81,25 @@ void t.test('the start page replays what Bob missed while he was offline', { ski
   }
 })
 
+void t.test('no page says "offline" before an attempt has failed', { skip }, async (t) => {
+  const server = await example()
+  for (const path of ['/answer', '/chat?nick=ann', '/connection-timer', '/gossip']) {
+    const page = await openFrozenPage(t, 'about:blank')
+    // A socket that never opens keeps the page in each attempt until it times out.
+    await page.addInitScript('window.WebSocket = class { close () {} }')
+    await page.goto(server.http(path))
+    if (path === '/answer') {
+      await page.fill('#prompt', 'Why?')
+      await page.press('#prompt', 'Enter')
+    }
+    await untilState(page, 'connecting')
+    t.equal(await page.textContent('#state'), 'connecting …', path)
+    await page.clock.runFor(15_000)
+    await untilState(page, 'connecting')
+    t.match(await page.textContent('#state'), /^offline/, `${path}, in its second attempt`)
+  }
+})
+
 void t.test('each page reports a dead network within seconds', { skip }, async (t) => {
   const proxy = await startProxy(t, (await example()).port)
   const at = `http://127.0.0.1:${proxy.port}`
