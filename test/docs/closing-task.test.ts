@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import type { Test } from 'tap'
 import type { WebsocketOptions } from '../../src/index.ts'
 import { pass } from '../connection/shutdown-helpers.ts'
-import { connect, type Client } from '../helpers/client.ts'
+import { closeCodeOf, connect } from '../helpers/client.ts'
 import { startRoute } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
 import { test } from '../pubsub/frozen-clock.ts'
@@ -82,10 +82,4 @@ async function startTask (
     }
   }, { heartbeatIntervalMs: 0, ...options })
   return { ...server, handled, client: await connect(t, server.url('/')) }
-}
-
-/** Fails if the connection stays open, where `client.closed` would hang on the frozen clock. */
-async function closeCodeOf ({ socket, closed }: Client): Promise<number> {
-  await until(() => socket.readyState === socket.CLOSED)
-  return (await closed).code
 }

@@ -2,6 +2,7 @@ import type { IncomingMessage } from 'node:http'
 import { WebSocket, type ClientOptions } from 'ws'
 import { Changes } from '../../src/testing/changes.ts'
 import type { Teardown } from './server.ts'
+import { until } from './until.ts'
 
 export interface Closed { code: number, reason: string }
 
@@ -135,4 +136,10 @@ export async function refused (
       })
     })
   })
+}
+
+/** Fails if the connection stays open, where `client.closed` would hang on a frozen clock. */
+export async function closeCodeOf ({ socket, closed }: Client): Promise<number> {
+  await until(() => socket.readyState === socket.CLOSED)
+  return (await closed).code
 }

@@ -1,0 +1,87 @@
+// Runs the line with which the guide on background jobs checks a session in a task.
+import type { Test } from 'tap'
+import websock, { type WebsocketOptions } from '../../src/index.ts'
+import { pass } from '../connection/shutdown-helpers.ts'
+import { testOnBothSockets, type Listen } from '../example/sockets.ts'
+import { untilStalled } from '../example/stalled-client.ts'
+import { closeCodeOf, connect } from '../helpers/client.ts'
+import { buildApp, listen, type Handler } from '../helpers/server.ts'
+import { until } from '../helpers/until.ts'
+import { test } from '../pubsub/frozen-clock.ts'
+import { readPage } from './pages.ts'
+import { runCode } from './run-block.ts'
+
+const CHECK = /check a session .*?: `(.+?)`/.exec(readPage('docs/guides/background-jobs.md'))![1]!
+const INTERVAL_MS = 100
+const START_TASK = `
+  ws.run(async (signal) => {
+    while (!signal.aborted) {
+      ${CHECK}
+      await new Promise((resolve) => setTimeout(resolve, ${INTERVAL_MS}))
+    }
+  })
+`
+
+testOnBothSockets('kicks a client that does not read', async (t, listen, clock) => {
+  const { app, client, session, handled, logs } = await startChecking(t, listen)
+  client.socket.pause()
+  client.send('stream')
+  await untilStalled(app, () => true)
+  await pass(clock, INTERVAL_MS)
+  client.send('before')
+  await until(() => handled.includes('before'))
+
+  session.isActive = async () => false
+  await pass(clock, INTERVAL_MS)
+  t.equal(session.signal?.aborted, true, 'the kick does not wait for the client')
+  client.send('after')
+  client.socket.resume()
+  t.equal(await closeCodeOf(client), 4401)
+  t.strictSame(handled, ['stream', 'before'])
+  t.strictSame(logs, [])
+})
+
+for (const shutdownMessages of ['drop', 'finish'] as const) {
+  test(`a drain with '${shutdownMessages}' closes a valid session with 1012`, async (t, clock) => {
+    const { app, client, logs } = await startChecking(t, listen, { shutdownMessages })
+    const drained = app.websock.drain()
+    await pass(clock, 1500)
+    t.equal(await closeCodeOf(client), 1012)
+    await clock.runUntilSettled(drained)
+    t.strictSame(logs, [])
+  })
+}
+
+test('a failed check is logged, and closes with 1011', async (t, clock) => {
+  const { client, session, logs } = await startChecking(t, listen)
+  session.isActive = async () => { throw new Error('unavailable') }
+  await pass(clock, INTERVAL_MS)
+  t.equal(await closeCodeOf(client), 1011)
+  t.strictSame(logs.map(({ err }) => err?.message), ['unavailable'])
+})
+
+/** Connects to a route that checks its session. The message `stream` starts an endless stream. */
+async function startChecking (t: Test, listen: Listen, options: WebsocketOptions = {}) {
+  const session: { isActive: () => Promise<boolean>, signal?: AbortSignal } = {
+    isActive: async () => true
+  }
+  const handled: string[] = []
+  const websocketHandler: Handler = {
+    async init (_args, ws) {
+      session.signal = ws.signal
+      await runCode(START_TASK, { ws, isActive: () => session.isActive() })
+    },
+    handleIn ({ data }, _state, ws) {
+      handled.push(String(data))
+      if (data !== 'stream') return
+      ws.run(async (signal) => {
+        while (!signal.aborted && await ws.drained()) ws.send('x'.repeat(65_536))
+      })
+    }
+  }
+  const { app, logs } = buildApp(t)
+  await app.register(websock, { heartbeatIntervalMs: 0 })
+  app.get('/', { websocketOptions: options, websocketHandler })
+  const { url } = await listen(app)
+  return { app, logs, session, handled, client: await connect(t, url('/')) }
+}
