@@ -42,16 +42,21 @@ void t.test('a second Enter does not send the message again', { skip }, async (t
   t.strictSame(sent, ['before', 'during', 'after'])
 })
 
-void t.test('text that is typed while a message is pending is kept', { skip }, async (t) => {
-  const { page, outage } = await openWithOutage(t, '/gossip')
-  await deliver(page, 'before')
-  await outage.begin()
-  await submit(page, 'during')
-  await submit(page, 'next')
-  await outage.end()
-  t.equal(await outcomeOf(page), '')
-  t.equal(await page.inputValue('#text'), 'next')
-})
+for (const [action, key] of [['follows', 'End'], ['replaces', 'ControlOrMeta+a']] as const) {
+  void t.test(`the form keeps only the text that ${action} a pending message`, {
+    skip
+  }, async (t) => {
+    const { page, outage } = await openWithOutage(t, '/gossip')
+    await deliver(page, 'before')
+    await outage.begin()
+    await submit(page, 'during')
+    await page.keyboard.press(key)
+    await page.keyboard.type('next')
+    await outage.end()
+    t.equal(await outcomeOf(page), '')
+    t.equal(await page.inputValue('#text'), 'next')
+  })
+}
 
 void t.test('the form sends after the rate limit has closed its game', { skip }, async (t) => {
   const { page } = await openPage(t, (await startExample(t)).http('/gossip'))
