@@ -16,6 +16,21 @@ void t.test('the inbox reconnects soon after a long outage', { skip }, async (t)
   t.equal(await page.textContent('.status'), 'Online')
 })
 
+void t.test('an LLM question that is asked during a long outage is answered', {
+  skip
+}, async (t) => {
+  const { page, outage } = await openWithOutage(t, '/answer')
+  await outage.begin()
+  // The model waits for a confirmation, so the connection stays open.
+  await page.fill('#prompt', 'Delete the unused files')
+  await page.press('#prompt', 'Enter')
+  await outage.prolong()
+  t.equal(await page.textContent('#state'), 'offline: the rest follows after reconnecting')
+  await outage.end()
+  await page.waitForSelector('#confirm')
+  t.equal(await page.textContent('#state'), 'writing …')
+})
+
 void t.test('the timer page reconnects with the submitted interval', { skip }, async (t) => {
   const { page, outage } = await openWithOutage(t, '/connection-timer?everyMs=2000')
   await page.waitForSelector('#state[data-state=open]')
