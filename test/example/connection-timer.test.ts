@@ -16,6 +16,21 @@ test('an alert reports the whole interval although its timer fires early', async
   }
 })
 
+test('an alert reports the whole interval although `init` was paused', async (t, clock) => {
+  const { now } = performance
+  const { setInterval } = globalThis
+  // The process loses 20 ms right after it has started the timer.
+  function startAndPause (task: () => void, ms: number) {
+    if (ms === 2000) performance.now = () => now() + 20
+    return setInterval(task, ms)
+  }
+  Object.assign(globalThis, { setInterval: startAndPause })
+  const client = await connectToTimer(t, '?everyMs=2000')
+  performance.now = now
+  await clock.advance(2000)
+  t.equal(await client.next(), `Alert for ${PATH} after 2s.`)
+})
+
 test('an alert rounds down', async (t, clock) => {
   const client = await connectToTimer(t, '?everyMs=1990')
   await clock.advance(1990)
