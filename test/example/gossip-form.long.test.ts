@@ -1,12 +1,21 @@
-// The form with which a visitor sends as a demo game, when that game loses its connection.
+// The form with which a visitor sends as a demo game, when the page loses a connection.
 import type { Page } from 'playwright-core'
 import t from 'tap'
 import { openPage, skipWithout } from '../helpers/browser.ts'
 import { startExample } from '../helpers/example.ts'
-import { untilAnswered } from '../helpers/until.ts'
-import { openWithOutage } from './outage.ts'
+import { until, untilAnswered } from '../helpers/until.ts'
+import { isDisconnected, openWithOutage, RECONNECT_MS } from './outage.ts'
 
 const skip = skipWithout('chromium')
+
+/** Runs in the page, and makes each attempt of its feed fail. */
+const BREAK_FEED = `
+  window.WebSocket = class extends WebSocket {
+    constructor (url, ...rest) {
+      super(String(url).replace('/ws/gossip', '/missing'), ...rest)
+    }
+  }
+`
 
 void t.test('the form sends once the page has reconnected', { skip }, async (t) => {
   const { page, outage } = await openWithOutage(t, '/gossip')
@@ -27,6 +36,35 @@ void t.test('the first message of a game survives a long outage', { skip }, asyn
   await outage.prolong()
   await outage.end()
   t.equal(await outcomeOf(page), '')
+})
+
+void t.test('the page shows a message sent before its feed is back', { skip }, async (t) => {
+  const { page, outage } = await openWithOutage(t, '/gossip')
+  await page.waitForSelector('#state[data-state=open]')
+  await page.waitForSelector('#speak')
+  await outage.begin()
+  await outage.startServer()
+  await submit(page, 'during')
+  // A game that has connected without the feed gets the time to send.
+  await until(async () => await isDisconnected(page) || await page.innerText('#outcome') === '')
+  await page.clock.fastForward(RECONNECT_MS)
+  t.equal(await outcomeOf(page), '')
+  await deliver(page, 'after')
+  t.strictSame(await messagesOf(page), ['during', 'after'])
+})
+
+void t.test('the form waits 15 s for its feed, and then sends without it', { skip }, async (t) => {
+  const { page } = await openWithOutage(t, '/gossip')
+  await page.addInitScript(BREAK_FEED)
+  await page.reload()
+  const sent = recordSentMessages(page)
+  await submit(page, 'unseen')
+  await page.clock.fastForward(14_999)
+  await until(() => isDisconnected(page))
+  t.strictSame([await page.innerText('#outcome'), sent], ['sending …', []])
+  await page.clock.fastForward(1)
+  t.equal(await outcomeOf(page), '')
+  t.strictSame(sent, ['unseen'])
 })
 
 void t.test('a second Enter does not send the message again', { skip }, async (t) => {
@@ -91,7 +129,7 @@ function messagesOf (page: Page): Promise<string[]> {
   return page.locator('#talk .text').allTextContents()
 }
 
-/** The page's own list can miss a message, if its game reconnects first. */
+/** Collects the messages that the games send, even while the page's feed is offline. */
 function recordSentMessages (page: Page): string[] {
   const sent: string[] = []
   page.on('websocket', (socket) => socket.on('framesent', ({ payload: frame }) => {

@@ -19,13 +19,15 @@ const INSTRUMENTATION = `
 `
 
 /** How soon a demo must reconnect once its server is back, by the page's clock. */
-const RECONNECT_MS = 5000
+export const RECONNECT_MS = 5000
 
 export interface Outage {
   /** Stops the server, and waits until the page has noticed. */
   readonly begin: () => Promise<void>
   /** Fails so many attempts that a client reaches its longest backoff, or gives up. */
   readonly prolong: () => Promise<void>
+  /** Starts a new server. Only new clients find it before the page's clock advances. */
+  readonly startServer: () => Promise<void>
   /** Starts a new server, and advances the page's clock by `RECONNECT_MS`. */
   readonly end: () => Promise<void>
 }
@@ -53,15 +55,23 @@ export async function openWithOutage (
         await page.clock.fastForward(DEFAULT_MAX_WAIT_MS)
       }
     },
-    async end () {
+    async startServer () {
       await untilDisconnected(page)
       proxy.targetPort = (await startExample(t)).port
+    },
+    async end () {
+      await outage.startServer()
       await page.clock.fastForward(RECONNECT_MS)
     }
   }
   return { page, outage }
 }
 
+/** Resolves with whether all WebSockets of a page from `openWithOutage` are closed. */
+export function isDisconnected (page: Page): Promise<boolean> {
+  return page.evaluate('sockets.every((one) => one.readyState === one.CLOSED)')
+}
+
 function untilDisconnected (page: Page): Promise<void> {
-  return until(() => page.evaluate('sockets.every((one) => one.readyState === one.CLOSED)'))
+  return until(() => isDisconnected(page))
 }
