@@ -2,15 +2,14 @@
 import type { Test } from 'tap'
 import { pass } from '../connection/shutdown-helpers.ts'
 import { connect } from '../helpers/client.ts'
-import { startServer } from '../helpers/server.ts'
-import { turns, until } from '../helpers/until.ts'
+import { startServer, type Handler } from '../helpers/server.ts'
+import { gate, turns, until } from '../helpers/until.ts'
 import { test } from '../pubsub/frozen-clock.ts'
+import { delay, loadHandler, PAGE, TIMERS } from './background-jobs.ts'
 import { runBlockWithImports } from './run-block.ts'
 
-const PAGE = 'docs/guides/background-jobs.md'
-
-async function startRoute (t: Test, path: string, scope: object = {}, modules = {}) {
-  const addRoute = (app: object) => runBlockWithImports(PAGE, path, { app, ...scope }, modules)
+async function startRoute (t: Test, path: string, scope: object = {}) {
+  const addRoute = (app: object) => runBlockWithImports(PAGE, path, { app, ...scope }, TIMERS)
   const server = await startServer(t, addRoute, {
     websock: { heartbeatIntervalMs: 0 }
   })
@@ -33,6 +32,37 @@ test('each message resets the timeout', async (t, clock) => {
   t.equal(stats()?.messagesSent, 1)
 })
 
+test('ignores the info of a timer that fired before it was cancelled', async (t, clock) => {
+  const printed = await loadHandler('/support')
+  const busy = gate()
+  const calls: string[] = []
+  const websocketHandler: Handler = {
+    ...printed,
+    async handleIn (...args) {
+      calls.push('handleIn')
+      await busy.opened
+      return printed.handleIn!(...args)
+    },
+    handleInfo (...args) {
+      calls.push('handleInfo')
+      return printed.handleInfo!(...args)
+    }
+  }
+  const { app, url } = await startServer(t, (app) => { app.get('/', { websocketHandler }) }, {
+    websock: { heartbeatIntervalMs: 0 }
+  })
+  const client = await connect(t, url('/'))
+  client.send('hello')
+  await until(() => calls.includes('handleIn'))
+  await clock.advance(60_000)
+  busy.open()
+  await until(() => calls.includes('handleInfo'))
+  await clock.advance(59_000)
+  t.equal(app.websock.stats().routes['/']?.messagesSent, 0)
+  await clock.advance(1000)
+  t.equal(await client.next(), 'Are you still there?')
+})
+
 test('the timeout does not delay a shutdown', async (t, clock) => {
   const { app, client, logs } = await startRoute(t, '/support')
   const closed = app.close()
@@ -40,14 +70,6 @@ test('the timeout does not delay a shutdown', async (t, clock) => {
   await clock.runUntilSettled(closed)
   t.strictSame([client.received, logs], [[], []])
 })
-
-/** Settles after `ms` on the frozen clock, or rejects when the signal is aborted. */
-function delay (ms: number, _value: undefined, { signal }: { signal: AbortSignal }): Promise<void> {
-  return new Promise((resolve, reject) => {
-    setTimeout(resolve, ms)
-    signal.addEventListener('abort', () => reject(signal.reason))
-  })
-}
 
 /** Each fetch takes a second. */
 async function startNews (t: Test, read = (): string => 'news') {
@@ -57,8 +79,7 @@ async function startNews (t: Test, read = (): string => 'news') {
     await delay(1000, undefined, { signal })
     return { text: async () => read() }
   }
-  const modules = { 'node:timers/promises': { setTimeout: delay } }
-  return { ...await startRoute(t, '/news', { fetch }, modules), signals }
+  return { ...await startRoute(t, '/news', { fetch }), signals }
 }
 
 test('the task polls until its client leaves, and logs nothing', async (t, clock) => {
