@@ -1,6 +1,6 @@
 // Runs the component test of docs/guides/testing.md with Vitest and jsdom.
 import { execFile } from 'node:child_process'
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t from 'tap'
@@ -21,12 +21,15 @@ void t.test('the component test of the guide passes, and fails without a broadca
   await writeFile(join(folder, 'vitest.config.mjs'), config)
 
   const vitest = join(ROOT, 'node_modules/vitest/vitest.mjs')
-  const args = [vitest, 'run', '--root', folder, '--globals', '--reporter=json']
+  const report = join(folder, 'report.json')
+  const args = [
+    vitest, 'run', '--root', folder, '--globals', '--reporter=json', `--outputFile=${report}`
+  ]
   // Without the variables that tap sets.
   const env = { PATH: process.env['PATH'], HOME: process.env['HOME'] }
-  const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: ROOT, env })
-    .catch((error: any) => error)
-  const [{ assertionResults: [passed, failed], message }] = JSON.parse(stdout).testResults
+  await t.rejects(promisify(execFile)(process.execPath, args, { cwd: ROOT, env }), { code: 1 })
+  const { testResults } = JSON.parse(await readFile(report, 'utf8'))
+  const [{ assertionResults: [passed, failed], message }] = testResults
   t.strictSame([passed.status, passed.failureMessages], ['passed', []], message)
   t.match(failed.failureMessages[0], 'Unable to find an element with the text: It works')
 })
