@@ -184,7 +184,8 @@ void t.test('auction: has one winner when one of three nodes is killed', { skip 
   const priceAtCrash = highest.price
   await until(() => highest.price >= priceAtCrash + 100)
   // The deadline passes. The new version keeps a concurrent bid from restoring the old one.
-  await db.query('UPDATE rooms SET due = now(), version = version + 1')
+  // It is in the past, because the `now()` of a concurrent bid can be earlier than this one.
+  await db.query("UPDATE rooms SET due = now() - interval '1 hour', version = version + 1")
   await bidding
 
   const saleOf = (room: typeof watchers[0]) => room.messages.find(({ dueAt }) => dueAt === null)
