@@ -82,7 +82,8 @@ function createQueue () {
 function runOwnTests () {
   const files = filesBelow(ROOT, 'test/released')
     .filter((file) => file.endsWith('.test.ts') && !file.endsWith('.campaign.test.ts'))
-  return run('test/released', ROOT, tapCommand(files))
+  // The rolling deploys take longer with each release.
+  return run('test/released', ROOT, tapCommand(['--timeout=900', ...files]))
 }
 
 /** Runs the tests that differ from their copies in the current tree and in the later releases. */
