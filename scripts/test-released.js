@@ -143,7 +143,7 @@ function tapCommand (args) {
   // Named here, because the released commit may have another reporter, or none.
   const reporter = `--reporter=${join(ROOT, 'test/helpers/reporter.mjs')}`
   // Fewer jobs than in `npm test`: a released test cannot be given more time.
-  return [binary('tap'), reporter, '--jobs=3', ...options.tapArgs, ...args]
+  return [binary('tap'), reporter, '--jobs=3', ...args, ...options.tapArgs]
 }
 
 /** Runs a command at the lowest priority, so that it does not delay the timers of any test. */
