@@ -22,12 +22,18 @@ function isField ([key, child]: [string, unknown]): boolean {
   return !isKeyword || (isRecord(child) && isLibrarySchema(child))
 }
 
-/** Returns a JSON Schema's own bare shape or the first one inside it, if there is one. */
-export function findBareShape (schema: object): object | undefined {
+/**
+ * Returns a JSON Schema's own bare shape or the first one inside it, if there is one.
+ *
+ * @param isIntended Selects the shapes that the search skips.
+ */
+export function findBareShape (
+  schema: object, isIntended: (shape: object) => boolean = () => false
+): object | undefined {
   const schemas = new Set([schema].filter(isRecord))
   // The loop also visits the schemas that it adds.
   for (const each of schemas) {
-    if (isBareShape(each)) return each
+    if (isBareShape(each) && !isIntended(each)) return each
     forEachChild(each, (child) => schemas.add(child))
   }
   return undefined
