@@ -90,19 +90,45 @@ void t.test('does not warn if the validator checks fields, and accepts non-objec
   t.strictSame(logs, [])
 })
 
+void t.test('does not warn if the app has turned validation off', async (t) => {
+  const { logs } = await serve(t, { receive: { name } }, { validatorCompiler: () => () => true })
+  t.strictSame(logs, [])
+})
+
+void t.test('the warning names a remedy for each mistake', async (t) => {
+  const { logs } = await serve(t, { send: { 200: User } })
+  t.match(logs[0]?.msg, /fields, wrap it in `Type\.Object\(…\)` or `z\.object\(…\)`/)
+  t.match(logs[0]?.msg, /kinds of message, write a union whose members each require a literal/)
+  t.match(logs[0]?.msg, /status codes, use the schema without its code/)
+})
+
 const Hello = Type.Object({ event: Type.Literal('hello'), name })
 const Bye = Type.Object({ event: Type.Literal('bye'), name, reason: Type.String() })
 
-const REMEDIES: Record<string, [send: object, message: object]> = {
+const REMEDIES: Record<string, [schema: object, message: object]> = {
   'an object': [User, { name: 'ann' }],
   'a union': [Type.Union([Hello, Bye]), { event: 'bye', name: 'ann', reason: 'left' }]
 }
 
-for (const [title, [send, message]] of Object.entries(REMEDIES)) {
+for (const [title, [schema, message]] of Object.entries(REMEDIES)) {
   void t.test(`the remedy strips undeclared fields and ends the warning: ${title}`, async (t) => {
-    const { url, logs } = await serve(t, { send }, {}, { ...message, passwordHash: 'secret' })
+    const row = { ...message, passwordHash: 'secret' }
+    const { url, logs } = await serve(t, { send: schema }, {}, row)
     const client = await connect(t, url('/'))
     t.strictSame(await client.nextJson(), message)
+    t.strictSame(logs, [])
+  })
+
+  void t.test(`the remedy validates messages and ends the warning: ${title}`, async (t) => {
+    const { url, logs } = await startUntyped(t, {
+      ...withTypeBox,
+      schema: { websocket: { receive: schema, send: schema } },
+      websocketHandler: { handleIn: (received, _state, ws) => ws.push(received) }
+    })
+    const client = await connect(t, url('/'))
+    t.strictSame(await client.askJson(message), message)
+    client.send({ ...message, name: 1 })
+    t.equal((await client.closed).code, 1008)
     t.strictSame(logs, [])
   })
 }
