@@ -9,7 +9,7 @@ import t, { type Test } from 'tap'
 import { Type } from 'typebox'
 import { z } from 'zod'
 import { connect } from '../helpers/client.ts'
-import { startUntyped } from '../helpers/server.ts'
+import { addUntyped, startServer, startUntyped } from '../helpers/server.ts'
 
 const name = Type.String()
 const text = { type: 'string' }
@@ -93,6 +93,62 @@ void t.test('does not warn if the validator checks fields, and accepts non-objec
 void t.test('does not warn if the app has turned validation off', async (t) => {
   const { logs } = await serve(t, { receive: { name } }, { validatorCompiler: () => () => true })
   t.strictSame(logs, [])
+})
+
+const PATHS = ['/a', '/b']
+
+/** Checks that two routes which share `receive` both accept only a string as `name`. */
+async function checkSharedSchema (t: Test, receive: object, { ofApp, ofRoute }: any) {
+  const route = {
+    validatorCompiler: ofRoute,
+    schema: { websocket: { receive } },
+    websocketHandler: { handleIn: (message: any, _state: any, ws: any) => ws.push(message.name) }
+  }
+  const { url } = await startServer(t, (app) => {
+    if (ofApp !== undefined) app.setValidatorCompiler(ofApp)
+    for (const path of PATHS) addUntyped(app, { [path]: route })
+  })
+  for (const path of PATHS) {
+    const client = await connect(t, url(path))
+    t.equal(await client.ask({ name: 'ann' }), 'ann')
+    await t.rejects(client.ask({ name: {} }), /closed 1008/)
+  }
+}
+
+void t.test('the check changes no verdict of a compiler that chooses by URL', async (t) => {
+  const withFormat = new Ajv({ formats: { nick: /a/ } })
+  // It compiles the check's first probe, and then rejects the shared schema.
+  const other = new Ajv({ keywords: ['field'] })
+  const ofApp = ({ url, schema }: any) =>
+    PATHS.includes(url) ? withFormat.compile(expandShorthand(schema)) : other.compile(schema)
+  await checkSharedSchema(t, { name: { type: 'string', format: 'nick' } }, { ofApp })
+})
+
+void t.test('the check changes no verdict of a compiler that caches by URL', async (t) => {
+  const ajv = new Ajv({ strict: false })
+  const cache = new Map()
+  function ofRoute ({ url, schema }: any) {
+    if (!cache.has(url)) cache.set(url, ajv.compile(schema))
+    return cache.get(url)
+  }
+  const receive = { type: 'object', properties: { name: text, data: { city: text } } }
+  await checkSharedSchema(t, receive, { ofRoute })
+})
+
+void t.test("the check gives a coercing compiler nothing under a route's URL", async (t) => {
+  const ajv = new Ajv({ strict: false, coerceTypes: true })
+  const compiledForRoute: object[] = []
+  const receive = { type: 'object', properties: { data: { city: text } } }
+  const { logs } = await startServer(t, (app) => {
+    app.setValidatorCompiler(({ url, schema }) => {
+      if (url === '/') compiledForRoute.push(schema)
+      return ajv.compile(schema)
+    })
+    const route = { schema: { websocket: { receive } }, websocketHandler: { handleIn () {} } }
+    addUntyped(app, { '/': route })
+  })
+  t.strictSame(compiledForRoute, [{ city: text }], "only the route's own unknown keyword")
+  t.strictSame(logs.map(({ schema }) => schema), ['receive'])
 })
 
 void t.test('the warning names a remedy for each mistake', async (t) => {

@@ -14,12 +14,14 @@ export interface ValidateFunction {
 }
 
 /**
- * Compiles the message schemas of one route. Both compilers throw for an invalid schema. They
+ * Compiles the message schemas of one route. The compilers throw for an invalid schema. They
  * compile `part`, which is either the user's schema, `whole`, or was derived from it.
  */
 export interface MessageCompilers {
   /** Compiles a validator. For JSON Schema it does not modify the message. */
   readonly validator: (part: object, whole: object) => ValidateFunction
+  /** Like `validator`, for a JSON Schema that only tests the compiler, and validates no message. */
+  readonly probeValidator: (part: object, whole: object) => ValidateFunction
   /** Compiles a serializer that writes only the properties that the schema declares. */
   readonly serializer: (part: object, whole: object) => (message: unknown) => string
   /** False for the schemas of zod and similar libraries, whose structure we do not inspect. */

@@ -75,6 +75,13 @@ export function buildMessageCompilers (
       }
       throw new TypeError("Fastify's default validator only supports JSON Schema")
     },
+    probeValidator (part, whole) {
+      if (given === undefined || withPreferred === undefined) return withStrict(part)
+      // A compiler may store its output by URL. The route's URL would then overwrite its validator,
+      // and '' the probe of `supportsJsonSchema`, which all routes share.
+      const url = `${route.url}#websock-probe`
+      return compileOrFallBack(part, whole, (schema) => compile(given, schema, url), withStrict)
+    },
     serializer: buildSerializerCompiler(instance, route, options, isJsonSchema)
   }
 }
