@@ -66,6 +66,13 @@ void t.test('warns once, with the number of requests and the remedy', async (t) 
   t.equal(logs[0]?.['requests'], 3)
 })
 
+void t.test('names the option for an app that a framework closes', async (t) => {
+  const { url, logs, during, close, order } = await startApp(t)
+  await connect(t, url('/'))
+  await during(close, order)
+  t.match(logs[0]?.msg, /or set Fastify's option `return503OnClosing: false`/)
+})
+
 void t.test('counts the preflight of an HTTP route, whose request never follows', async (t) => {
   const { url, logs, during, close, statusOf } = await startApp(t)
   await connect(t, url('/'))

@@ -256,6 +256,17 @@ void t.test('rejects an app without the plugin or the route', async (t) => {
   await t.rejects(drive(counter, { app: await build(t), params }), /does not have this route/)
 })
 
+void t.test('says that the route needs the same handler object', async (t) => {
+  const buildRoute = () => defineWebsocketRoute({
+    websocketHandler: { init: (_args, ws) => ws.push('hello') }
+  })
+  const mounted = buildRoute()
+  const app = await build(t)
+  app.get('/', { ...mounted })
+  await t.rejects(drive(buildRoute(), { app }), /with the same `websocketHandler` object/)
+  t.strictSame((await drive(mounted, { app })).sent, ['hello'])
+})
+
 void t.test('rejects and closes the connection when init does not finish', async (t) => {
   let signal: AbortSignal | undefined
   const init = (_args: unknown, ws: { signal: AbortSignal }) =>
