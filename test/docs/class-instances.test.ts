@@ -1,0 +1,153 @@
+// What the manual says that a client receives for an instance of a class.
+import { decode, encode } from '@msgpack/msgpack'
+import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
+import t, { type Test } from 'tap'
+import { z } from 'zod'
+import { topic, typed, type WebsockOptions } from '../../src/index.ts'
+import { MemoryNetwork } from '../../src/testing/engines/index.ts'
+import { apiOf, openClient } from '../example/helpers.ts'
+import { connect } from '../helpers/client.ts'
+import { startServer, type App } from '../helpers/server.ts'
+import { evaluateBlock, openTab, procedure, serveProcedures } from './procedure-blocks.ts'
+
+/** As in a Mongoose document, `id` is a getter, which `toJSON` omits. */
+class CardRecord {
+  _id = '7'
+  constructor (fields: object) { Object.assign(this, fields) }
+  get id () { return this._id }
+  toJSON () { return { ...this } }
+}
+
+void t.test("the rooms example delivers an ORM's record on both nodes", async (t) => {
+  const created = { title: 'New', version: 1 }
+  const renamed = { title: 'Milk', version: 2 }
+  const deleted = { title: 'Milk', version: 3, isDeleted: true }
+  const db = {
+    listCards: async () => [new CardRecord(created)],
+    renameCard: async () => new CardRecord(renamed),
+    deleteCard: async () => new CardRecord(deleted)
+  }
+  const procedures =
+    await evaluateBlock('guides/rooms', 'db.renameCard', '{ watch, rename, remove }', { db })
+  const network = new MemoryNetwork()
+  const here = await serveProcedures(t, procedures, { engine: network.createEngine() })
+  const there = await serveProcedures(t, procedures, { engine: network.createEngine() })
+
+  const watchers = [await connect(t, here.url('/')), await connect(t, there.url('/'))]
+  for (const watcher of watchers) {
+    const join = { $call: 'watch', kind: 'join', ref: '1', input: { boardId: 'b1' } }
+    t.strictSame((await watcher.askJson<any>(join)).result, [{ id: '7', ...created }])
+  }
+
+  const { api } = openTab(t, here)
+  await api.rename({ boardId: 'b1', cardId: '7', title: 'Milk' })
+  await api.remove({ boardId: 'b1', cardId: '7' })
+  for (const watcher of watchers) {
+    t.strictSame((await watcher.nextJson<any>()).$message, { id: '7', ...renamed })
+    t.strictSame((await watcher.nextJson<any>()).$message, { id: '7', ...deleted })
+  }
+})
+
+function startWithZod (t: Test, routes: (app: App) => void, websock: WebsockOptions = {}) {
+  return startServer(t, (app) => {
+    app.setValidatorCompiler(validatorCompiler)
+    app.setSerializerCompiler(serializerCompiler)
+    routes(app)
+  }, { websock })
+}
+
+class Item {
+  title = 'Milk'
+  get id () { return '7' }
+  get tags () { return ['a'] }
+  get owner () { return null }
+}
+
+class ItemWithToJson extends Item {
+  toJSON () { return { title: this.title } }
+}
+
+const WHOLE = { id: '7', title: 'Milk', tags: ['a'], owner: null }
+const PartialItem = z.object({
+  id: z.string(), title: z.string(), tags: z.array(z.string()), owner: z.null()
+}).partial()
+
+function serveItems (t: Test, init: (args: unknown, ws: any) => any, websock?: WebsockOptions) {
+  return startWithZod(t, (app) => {
+    app.get('/', { schema: { websocket: { send: PartialItem } }, websocketHandler: { init } })
+  }, websock)
+}
+
+const COPIES: Record<string, [sent: object, copy: object]> = {
+  'only the result of toJSON': [new ItemWithToJson(), { title: 'Milk' }],
+  'fields, but no getter of an array or null': [new Item(), { id: '7', title: 'Milk' }],
+  'all of an object literal': [WHOLE, WHOLE]
+}
+
+for (const [title, [sent, copy]] of Object.entries(COPIES)) {
+  void t.test(`another node receives ${title}`, async (t) => {
+    const network = new MemoryNetwork()
+    async function startSubscriber () {
+      const engine = network.createEngine()
+      const { app, url } = await serveItems(t, (_args, ws) => { ws.subscribe('items') }, { engine })
+      const client = await connect(t, url('/'))
+      await app.websock.subscriptionReady('items')
+      return { app, client }
+    }
+    const here = await startSubscriber()
+    const there = await startSubscriber()
+    here.app.websock.broadcast('items', sent)
+    t.strictSame(await here.client.nextJson(), WHOLE)
+    t.strictSame(await there.client.nextJson(), copy)
+  })
+
+  void t.test(`the history of a single node replays ${title}`, async (t) => {
+    const items = topic<{ Message: object }>('items', { keep: { messages: 10, ms: 600_000 } })
+    const { app, url } = await serveItems(t, async (_args, ws) => {
+      await ws.follow(items, undefined, { last: 10 })
+    })
+    await app.websock.broadcast(items, sent)
+    const client = await connect(t, url('/'))
+    const { position, ...replayed } = await client.nextJson<any>()
+    t.type(position, 'string')
+    t.strictSame(replayed, copy)
+  })
+}
+
+const UNMASKED = { card: '55551234' }
+const MASKED = { card: '****1234' }
+const Payment = z.object({ card: z.string() })
+const msgpack = { opcode: 'binary', decode, encode }
+
+class Account {
+  card = UNMASKED.card
+  toJSON () { return MASKED }
+}
+
+const OUTPUTS: Record<string, [output: any, options: object, received: object]> = {
+  'z.object bypasses': [Payment, {}, UNMASKED],
+  'typed() with MessagePack bypasses': [typed(), { codec: msgpack }, UNMASKED],
+  'typed() with JSON applies': [typed(), {}, MASKED]
+}
+
+for (const [title, [output, options, received]] of Object.entries(OUTPUTS)) {
+  void t.test(`${title} a toJSON that masks a field`, async (t) => {
+    const procedures: any = {
+      instance: procedure.query({ output, handler: () => new Account() }),
+      literal: procedure.query({ output, handler: () => MASKED })
+    }
+    const { url } = await startWithZod(t, (app) => {
+      app.get('/', { websocketOptions: options, websocketHandler: { procedures } })
+    })
+    const api = apiOf(openClient(t, url('/'), options))
+    t.strictSame(await api.instance(), received)
+    t.strictSame(await api.literal(), MASKED)
+  })
+}
+
+void t.test('z.object bypasses toJSON in a REST response too', async (t) => {
+  const { app } = await startWithZod(t, (app) => {
+    app.get('/', { schema: { response: { 200: Payment } } }, async () => new Account())
+  })
+  t.strictSame((await app.inject('/')).json(), UNMASKED)
+})
