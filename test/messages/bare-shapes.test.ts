@@ -151,6 +151,22 @@ void t.test("the check gives a coercing compiler nothing under a route's URL", a
   t.strictSame(logs.map(({ schema }) => schema), ['receive'])
 })
 
+void t.test("the check resolves shared schemas, and adds no $id to the app's Ajv", async (t) => {
+  const ajv = new Ajv({ strict: false, coerceTypes: true })
+  const Item = { $id: 'Item', type: 'object', properties: { id: { $ref: 'Id#' } } }
+  const receive = { name: text, items: { type: 'array', items: Item } }
+  const { logs } = await startServer(t, (app) => {
+    app.setValidatorCompiler(({ schema }) => ajv.compile(schema))
+    app.addSchema({ $id: 'Id', ...text })
+    const route = { schema: { websocket: { receive } }, websocketHandler: { handleIn () {} } }
+    addUntyped(app, { '/': route })
+  })
+  // Ajv also logs that `items` has no `type` beside it.
+  const warnings = logs.filter(({ msg }) => !msg.startsWith('strict mode: missing type'))
+  t.strictSame(warnings.map(({ schema }) => schema), ['receive'])
+  t.doesNotThrow(() => ajv.addSchema(Item))
+})
+
 void t.test('the warning names a remedy for each mistake', async (t) => {
   const { logs } = await serve(t, { send: { 200: User } })
   t.match(logs[0]?.msg, /fields, wrap it in `Type\.Object\(…\)` or `z\.object\(…\)`/)

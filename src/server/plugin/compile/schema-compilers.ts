@@ -16,6 +16,12 @@ type SerializerCompiler = (route: {
   httpStatus: string
 }) => Serialize
 
+interface JsonValidator {
+  readonly compile: Compile<ValidateFunction>
+  /** Compiles in the same way, but under a URL that no route has. */
+  readonly probe: Compile<ValidateFunction>
+}
+
 // Messages are compiled as bodies. TypeBox's compiler coerces every other part, and some compilers
 // reject a part that Fastify does not have.
 const HTTP_PART = 'body'
@@ -50,7 +56,7 @@ export function buildMessageCompilers (
   const isJsonSchema = (schema: object): boolean => supportsJson && !isLibrarySchema(schema)
   const withStrict: Compile<ValidateFunction> = (schema) =>
     compile(getStrictCompiler(instance, options), schema, route.url)
-  const withPreferred = given !== undefined && supportsJson
+  const preferred = given !== undefined && supportsJson
     ? chooseJsonValidator(given, hasCustomValidator, instance, route, options)
     : undefined
   const serializer = route.serializerCompiler ?? instance.serializerCompiler
@@ -69,19 +75,13 @@ export function buildMessageCompilers (
       return located
     },
     validator (part, whole) {
-      if (isJsonSchema(whole)) return compileOrFallBack(part, whole, withPreferred, withStrict)
+      if (isJsonSchema(whole)) return compileOrFallBack(part, whole, preferred?.compile, withStrict)
       if (given !== undefined && (hasCustomValidator || !isLibrarySchema(whole))) {
         return compile(given, part, route.url)
       }
       throw new TypeError("Fastify's default validator only supports JSON Schema")
     },
-    probeValidator (part, whole) {
-      if (given === undefined || withPreferred === undefined) return withStrict(part)
-      // A compiler may store its output by URL. The route's URL would then overwrite its validator,
-      // and '' the probe of `supportsJsonSchema`, which all routes share.
-      const url = `${route.url}#websock-probe`
-      return compileOrFallBack(part, whole, (schema) => compile(given, schema, url), withStrict)
-    },
+    probeValidator: (part, whole) => compileOrFallBack(part, whole, preferred?.probe, withStrict),
     serializer: buildSerializerCompiler(instance, route, options, isJsonSchema)
   }
 }
@@ -99,14 +99,25 @@ function chooseJsonValidator (
   instance: FastifyInstance,
   route: RouteOptions,
   options: CompilerOptions
-): Compile<ValidateFunction> | undefined {
-  const withGiven: Compile<ValidateFunction> = (schema) => compile(given, schema, route.url)
+): JsonValidator | undefined {
+  // A compiler may store its output by URL. The route's URL would then overwrite its validator,
+  // and '' the probe of `supportsJsonSchema`, which all routes share.
+  const probeUrl = `${route.url}#websock-probe`
+  const withGiven: JsonValidator = {
+    compile: (schema) => compile(given, schema, route.url),
+    probe: (schema) => compile(given, schema, probeUrl)
+  }
   if (route.validatorCompiler !== undefined) return withGiven
   // Fastify's default compiler lets ajv-formats replace the app's formats of the same name.
   if (!isCustom && options.ajv?.customOptions?.formats !== undefined) return undefined
   if (!modifiesData(given)) return withGiven
   if (!isCustom) return undefined
-  return (schema) => compile(getDelegatingCompiler(instance, withGiven), schema, route.url)
+  return {
+    compile: (schema) =>
+      compile(getDelegatingCompiler(instance, 'messages', withGiven.compile), schema, route.url),
+    probe: (schema) =>
+      compile(getDelegatingCompiler(instance, 'probes', withGiven.probe), schema, probeUrl)
+  }
 }
 
 function buildSerializerCompiler (

@@ -11,7 +11,10 @@ type AjvPool = ReturnType<typeof AjvCompiler>
 /** One pool per app. It returns the same Ajv for contexts that have the same shared schemas. */
 const pools = new WeakMap<CompilerOptions, AjvPool>()
 const strictCompilers = new WeakMap<FastifyInstance, ValidatorCompiler>()
-const delegatingCompilers = new WeakMap<FastifyInstance, ValidatorCompiler>()
+const delegatingCompilers = {
+  messages: new WeakMap<FastifyInstance, ValidatorCompiler>(),
+  probes: new WeakMap<FastifyInstance, ValidatorCompiler>()
+}
 
 /** Fastify's default validator compiler, but without coercion, defaults and property removal. */
 export function getStrictCompiler (
@@ -24,11 +27,16 @@ export function getStrictCompiler (
   return compiler
 }
 
-/** A strict compiler that uses the formats and custom keywords of the app's own compiler. */
+/**
+ * A strict compiler that uses the formats and custom keywords of the app's own compiler.
+ * A context has one for each purpose, which keeps the `compileWithApp` of its first call.
+ */
 export function getDelegatingCompiler (
-  instance: FastifyInstance, compileWithApp: (schema: object) => ValidateFunction
+  instance: FastifyInstance,
+  purpose: keyof typeof delegatingCompilers,
+  compileWithApp: (schema: object) => ValidateFunction
 ): ValidatorCompiler {
-  const known = delegatingCompilers.get(instance)
+  const known = delegatingCompilers[purpose].get(instance)
   if (known !== undefined) return known
   let keywords: AppKeywords | undefined
   const compile = createCompiler(AjvCompiler(), instance, {
@@ -41,7 +49,7 @@ export function getDelegatingCompiler (
     keywords?.addKeywordsOf(route.schema as SchemaObject)
     return compile(route)
   }
-  delegatingCompilers.set(instance, compiler)
+  delegatingCompilers[purpose].set(instance, compiler)
   return compiler
 }
 
