@@ -97,6 +97,34 @@ void t.test('a close while connecting reaches the server', async (t) => {
   await until(() => app.websock.stats().routes['/']?.closed.remote?.[1005] === 1)
 })
 
+for (const [listener, expected] of [['onopen', []], ['onmessage', ['one']]] as const) {
+  void t.test(`delivers no further message after a close in ${listener}`, async (t) => {
+    const { url } = await startPolling(t, {
+      init (_args, ws) {
+        ws.send('one')
+        ws.send('two')
+      }
+    })
+    const { socket, received, closed } = observe(new PollingWebSocket(url('/')))
+    const record = socket[listener]
+    socket[listener] = (event: any) => {
+      record?.(event)
+      socket.close(4001)
+    }
+    t.strictSame(await closed, { code: 4001, reason: '' })
+    t.strictSame(received, expected)
+  })
+}
+
+void t.test('keeps the equals signs in a value of the query', async (t) => {
+  const { url } = await startPolling(t, {
+    init: ({ request }, ws) => ws.push(JSON.stringify(request.query))
+  })
+  const { received } = await open(t, url('/?token=a=b=='))
+  await until(() => received.length > 0)
+  t.strictSame(received, ['{"token":"a=b=="}'])
+})
+
 void t.test('sends its close frame with keepalive when the page is left', async (t) => {
   const page = new EventTarget()
   const addEventListener = page.addEventListener.bind(page)

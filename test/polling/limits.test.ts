@@ -28,6 +28,23 @@ void t.test('accepts a send of 64 KiB, and no more', async (t) => {
   t.equal((await connection.send(0, bytes.subarray(0, 64 * KIB))).status, 200)
 })
 
+void t.test('counts the bytes of a body that arrives in chunks of one byte', async (t) => {
+  const { http, port } = await startPolling(t)
+  const connection = await RawConnection.open(http('/'))
+  async function sendInChunks (message: string): Promise<string> {
+    const body = `send ${connection.token} 0\n${text(message).toString('latin1')}`
+    const chunks = [...body].map((byte) => `1\r\n${byte}\r\n`).join('')
+    const { socket, received } = openSocket(t, port)
+    socket.write(`${headOf()}${chunks}0\r\n\r\n`, 'latin1')
+    await until(() => received().includes('\r\n'))
+    return received()
+  }
+  t.match(await sendInChunks('x'.repeat(65 * KIB)), /^HTTP\/1.1 413 /)
+  const message = 'ü'.repeat(30 * KIB)
+  t.match(await sendInChunks(message), /^HTTP\/1.1 200 /)
+  t.strictSame(textsOf(await connection.poll(0)), [message])
+})
+
 void t.test('rejects a body that takes 20 s, and its connection continues', async (t) => {
   const { app, http, port } = await startPolling(t)
   const clock = new TestClock(app)

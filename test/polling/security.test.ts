@@ -58,6 +58,19 @@ void t.test('a hook that rejects an open can clear cookies', async (t) => {
   t.strictSame([status, headers['set-cookie']], [401, [cookie]])
 })
 
+void t.test('a hook that responds and then throws rejects an open with its status', async (t) => {
+  const { app, http } = await startServer(t, (app) => {
+    app.addHook('onRequest', async (_, reply) => {
+      reply.raw.writeHead(401).end()
+      throw new Error('after the response')
+    })
+    app.get('/', polling)
+  })
+  t.equal((await post(http('/'), 'open ')).status, 401)
+  await until(() => app.websock.stats().upgradesPending === 0)
+  t.equal(app.websock.stats().routes['/']?.accepted, 0)
+})
+
 void t.test('a rejected open has only a status, which another origin cannot read', async (t) => {
   const { http } = await startServer(t, (app) => {
     app.get('/', polling)
