@@ -167,6 +167,19 @@ void t.test("the check resolves shared schemas, and adds no $id to the app's Ajv
   t.doesNotThrow(() => ajv.addSchema(Item))
 })
 
+void t.test("the check calls a route's own compiler with a URL below the route's", async (t) => {
+  const ajv = new Ajv({ strict: false })
+  const urls: string[] = []
+  function validatorCompiler ({ url, schema }: any) {
+    if ('field' in schema || 'city' in schema) urls.push(url)
+    return ajv.compile(schema)
+  }
+  const receive = { type: 'object', properties: { data: { city: text } } }
+  const route = { schema: { websocket: { receive } }, websocketHandler: { handleIn () {} } }
+  await startServer(t, (app) => addUntyped(app, { '/chat': { ...route, validatorCompiler } }))
+  t.strictSame(urls, ['/chat/websock-probe', '/chat/websock-probe'])
+})
+
 void t.test('the warning names a remedy for each mistake', async (t) => {
   const { logs } = await serve(t, { send: { 200: User } })
   t.match(logs[0]?.msg, /fields, wrap it in `Type\.Object\(…\)` or `z\.object\(…\)`/)

@@ -130,6 +130,26 @@ for (const nameOf of [nameByRoute, nameWithHash]) {
   })
 }
 
+const URL_CLEANERS: Record<string, (url: string) => string> = {
+  'the pathname': (url) => new URL(url, 'http://localhost').pathname,
+  'a placeholder for each parameter': (url) => url.replace(/:[^/]+/g, '_')
+}
+
+for (const [title, clean] of Object.entries(URL_CLEANERS)) {
+  for (const [pattern, path] of [['/', '/'], ['/rooms/:id', '/rooms/7']] as const) {
+    void t.test(`${pattern} keeps its validator if files are named with ${title}`, async (t) => {
+      const nameOf = (definition: Definition) =>
+        nameByRoute({ ...definition, url: definition.url && clean(definition.url) })
+      const routes = (app: App) => addUntyped(app, { [pattern]: verdictRoute({ city: text }) })
+      const { url, buildLogs } = await buildAndServe(t, nameOf, routes, LENIENT)
+      t.strictSame(buildLogs.map(({ route }) => route), [pattern])
+      const client = await connect(t, url(path))
+      t.equal(await client.ask({ name: 'ann', data: {} }), 'valid')
+      t.equal(await client.ask({ name: {}, data: {} }), 'invalid')
+    })
+  }
+}
+
 void t.test('a strict Ajv keeps the only file of a message schema without an $id', async (t) => {
   const nameById = ({ schema }: any) => String(schema.$id)
   const route = verdictRoute({ 'x-meta': { type: 'secret' } })

@@ -1,3 +1,4 @@
+import { posix } from 'node:path'
 import createDefaultSerializer from '@fastify/fast-json-stringify-compiler'
 import type { FastifyInstance, RouteOptions } from 'fastify'
 import { ignoreRejection, isThenable } from '../../foreign-value.ts'
@@ -101,8 +102,9 @@ function chooseJsonValidator (
   options: CompilerOptions
 ): JsonValidator | undefined {
   // A compiler may store its output by URL. The route's URL would then overwrite its validator,
-  // and '' the probe of `supportsJsonSchema`, which all routes share.
-  const probeUrl = `${route.url}#websock-probe`
+  // and '' the probe of `supportsJsonSchema`, which all routes share. A mere suffix or fragment
+  // would be lost in a file name that replaces a final `:id`.
+  const probeUrl = posix.join(route.url, 'websock-probe')
   const withGiven: JsonValidator = {
     compile: (schema) => compile(given, schema, route.url),
     probe: (schema) => compile(given, schema, probeUrl)
