@@ -180,6 +180,36 @@ void t.test("the check calls a route's own compiler with a URL below the route's
   t.strictSame(urls, ['/chat/websock-probe', '/chat/websock-probe'])
 })
 
+const Sku = { $id: 'Sku', type: 'string' }
+
+const FIELDS_WITH_ID: Record<string, object> = {
+  'a field': { sku: Sku },
+  'a field that is named like a keyword': { note: text, items: Sku },
+  'a member of a union': { sku: { anyOf: [Sku, { type: 'null' }] } }
+}
+
+for (const [title, data] of Object.entries(FIELDS_WITH_ID)) {
+  void t.test(`the check does not redirect another route's $ref to ${title}`, async (t) => {
+    const Order = { $id: 'Order', type: 'object', properties: { data } }
+    const Line = { type: 'object', properties: { sku: { $ref: 'Sku' } } }
+    const routeOf = (receive: object) => ({
+      schema: { websocket: { receive } },
+      websocketHandler: { handleIn: (_message: any, _state: any, ws: any) => ws.push('valid') }
+    })
+    const { url, logs } = await startServer(t, (app) => {
+      app.addSchema(Order)
+      addUntyped(app, {
+        '/order': routeOf(Order),
+        '/lines': routeOf({ type: 'array', items: Line })
+      })
+    }, { fastify: { ajv: { customOptions: { strict: false } } } })
+    t.strictSame(logs.map(({ route }) => route), ['/order'])
+    const client = await connect(t, url('/lines'))
+    t.equal(await client.ask([{ sku: 'a' }]), 'valid')
+    await t.rejects(client.ask([{ sku: {} }]), /closed 1008/)
+  })
+}
+
 void t.test('the warning names a remedy for each mistake', async (t) => {
   const { logs } = await serve(t, { send: { 200: User } })
   t.match(logs[0]?.msg, /fields, wrap it in `Type\.Object\(…\)` or `z\.object\(…\)`/)
