@@ -151,10 +151,8 @@ void t.test("the check gives a coercing compiler nothing under a route's URL", a
   t.strictSame(logs.map(({ schema }) => schema), ['receive'])
 })
 
-void t.test("the check resolves shared schemas, and adds no $id to the app's Ajv", async (t) => {
-  const ajv = new Ajv({ strict: false, coerceTypes: true })
-  const Item = { $id: 'Item', type: 'object', properties: { id: { $ref: 'Id#' } } }
-  const receive = { name: text, items: { type: 'array', items: Item } }
+/** Starts an app with its own Ajv, and with the shared schema `Id`. */
+async function listWarnedSchemas (t: Test, ajv: Ajv, receive: object) {
   const { logs } = await startServer(t, (app) => {
     app.setValidatorCompiler(({ schema }) => ajv.compile(schema))
     app.addSchema({ $id: 'Id', ...text })
@@ -163,7 +161,20 @@ void t.test("the check resolves shared schemas, and adds no $id to the app's Ajv
   })
   // Ajv also logs that `items` has no `type` beside it.
   const warnings = logs.filter(({ msg }) => !msg.startsWith('strict mode: missing type'))
-  t.strictSame(warnings.map(({ schema }) => schema), ['receive'])
+  return warnings.map(({ schema }) => schema)
+}
+
+void t.test("the check resolves shared schemas that the app's Ajv lacks", async (t) => {
+  const ajv = new Ajv({ strict: false, coerceTypes: true })
+  const receive = { name: text, items: { $ref: 'Id#' } }
+  t.strictSame(await listWarnedSchemas(t, ajv, receive), ['receive'])
+})
+
+void t.test("the check adds no $id to the app's Ajv", async (t) => {
+  const ajv = new Ajv({ strict: false, coerceTypes: true })
+  const Item = { $id: 'Item', type: 'object', properties: { id: { $ref: 'Id#' } } }
+  const receive = { name: text, items: { type: 'array', items: Item } }
+  t.strictSame(await listWarnedSchemas(t, ajv, receive), ['receive'])
   t.doesNotThrow(() => ajv.addSchema(Item))
 })
 
@@ -175,16 +186,30 @@ void t.test("the check calls a route's own compiler with a URL below the route's
     return ajv.compile(schema)
   }
   const receive = { type: 'object', properties: { data: { city: text } } }
-  const route = { schema: { websocket: { receive } }, websocketHandler: { handleIn () {} } }
-  await startServer(t, (app) => addUntyped(app, { '/chat': { ...route, validatorCompiler } }))
+  const route = {
+    validatorCompiler, schema: { websocket: { receive } }, websocketHandler: { handleIn () {} }
+  }
+  await startServer(t, (app) => addUntyped(app, { '/chat': route }))
   t.strictSame(urls, ['/chat/websock-probe', '/chat/websock-probe'])
+})
+
+void t.test('warns of a plain object with a recursive field', async (t) => {
+  const ajv = new Ajv({ strict: false, coerceTypes: true })
+  const Tree = { $id: 'Tree', type: 'object', properties: { parent: { $ref: 'Tree' } } }
+  t.strictSame(await listWarnedSchemas(t, ajv, { name: text, items: Tree }), ['receive'])
 })
 
 const Sku = { $id: 'Sku', type: 'string' }
 
+class SkuSchema {
+  $id = 'Sku'
+  type = 'string'
+}
+
 const FIELDS_WITH_ID: Record<string, object> = {
   'a field': { sku: Sku },
   'a field that is named like a keyword': { note: text, items: Sku },
+  'an instance of a class': { sku: new SkuSchema() },
   'a member of a union': { sku: { anyOf: [Sku, { type: 'null' }] } }
 }
 
@@ -203,7 +228,8 @@ for (const [title, data] of Object.entries(FIELDS_WITH_ID)) {
         '/lines': routeOf({ type: 'array', items: Line })
       })
     }, { fastify: { ajv: { customOptions: { strict: false } } } })
-    t.strictSame(logs.map(({ route }) => route), ['/order'])
+    const warnings = logs.filter(({ msg }) => msg.includes('a plain object of schemas'))
+    t.strictSame(warnings.map(({ route }) => route), ['/order'])
     const client = await connect(t, url('/lines'))
     t.equal(await client.ask([{ sku: 'a' }]), 'valid')
     await t.rejects(client.ask([{ sku: {} }]), /closed 1008/)
@@ -287,6 +313,10 @@ const SOUND_SCHEMAS: Record<string, [schema: object, route?: object]> = {
     { validatorCompiler: withFields.validatorCompiler, websocketOptions: { codec } }
   ],
   'fields for a validator that supports JSON Schema too': [{ name: z.string() }, withZodFields],
+  'such fields, one of which has an `$id` in its default': [
+    { name: z.string(), boss: z.any().default({ $id: '7' }).transform(() => undefined) },
+    withZodFields
+  ],
   "a shorthand for the app's own compilers": [{ name: text }, withShorthand],
   'grouped definitions': [{
     ...objectOf({ name: { $ref: '#/definitions/user/name' } }),
