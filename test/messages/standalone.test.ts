@@ -135,8 +135,10 @@ const URL_CLEANERS: Record<string, (url: string) => string> = {
   'a placeholder for each parameter': (url) => url.replace(/:[^/]+/g, '_')
 }
 
+const PATH_BY_PATTERN = { '/': '/', '/rooms/:id': '/rooms/7', '/rooms/:id?': '/rooms/7' }
+
 for (const [title, clean] of Object.entries(URL_CLEANERS)) {
-  for (const [pattern, path] of [['/', '/'], ['/rooms/:id', '/rooms/7']] as const) {
+  for (const [pattern, path] of Object.entries(PATH_BY_PATTERN)) {
     void t.test(`${pattern} keeps its validator if files are named with ${title}`, async (t) => {
       const nameOf = (definition: Definition) =>
         nameByRoute({ ...definition, url: definition.url && clean(definition.url) })

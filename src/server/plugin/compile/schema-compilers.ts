@@ -101,10 +101,7 @@ function chooseJsonValidator (
   route: RouteOptions,
   options: CompilerOptions
 ): JsonValidator | undefined {
-  // A compiler may store its output by URL. The route's URL would then overwrite its validator,
-  // and '' the probe of `supportsJsonSchema`, which all routes share. A mere suffix or fragment
-  // would be lost in a file name that replaces a final `:id`.
-  const probeUrl = posix.join(route.url, 'websock-probe')
+  const probeUrl = probeUrlOf(route)
   const withGiven: JsonValidator = {
     compile: (schema) => compile(given, schema, route.url),
     probe: (schema) => compile(given, schema, probeUrl)
@@ -120,6 +117,17 @@ function chooseJsonValidator (
     probe: (schema) =>
       compile(getDelegatingCompiler(instance, 'probes', withGiven.probe), schema, probeUrl)
   }
+}
+
+/**
+ * A compiler may store its output by URL. The route's URL would then overwrite its validator, and
+ * '' the probe of `supportsJsonSchema`, which all routes share.
+ *
+ * The difference has to survive in a file name, which may replace a final `:id` and its suffix, or
+ * drop everything after the `?` of an optional parameter.
+ */
+function probeUrlOf ({ url }: RouteOptions): string {
+  return posix.join(url.replaceAll('?', ''), 'websock-probe')
 }
 
 function buildSerializerCompiler (
