@@ -4,6 +4,7 @@ import { PATIENT, Recorder } from './shutdown-helpers.ts'
 
 const METHODS: Record<string, (ws: any) => unknown> = {
   postAfter: (ws) => ws.postAfter('forfeit', 0),
+  postAt: (ws) => ws.postAt('forfeit', Date.now()),
   postInterval: (ws) => ws.postInterval('tick', 1),
   run: (ws) => ws.run(() => {})
 }

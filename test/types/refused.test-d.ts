@@ -54,6 +54,10 @@ app.get('/guard-push', {
 })
 // @ts-expect-error -- a timer's info must match the `info` schema
 app.get('/timer', { schema, websocketHandler: { init: (_a, ws) => { ws.postAfter('tock', 1) } } })
+// @ts-expect-error -- so must the info of a deadline
+app.get('/deadline', { schema, websocketHandler: { init: (_a, ws) => { ws.postAt('tock', 0) } } })
+// @ts-expect-error -- a deadline cannot be null, unlike the time of `closeAt`
+app.get('/no-time', { schema, websocketHandler: { init: (_a, ws) => { ws.postAt('tick', null) } } })
 // @ts-expect-error -- `handleInfo` cannot expect another type
 app.get('/info-in', { schema, websocketHandler: { handleInfo: (info: 'tock') => { void info } } })
 app.get('/state-push', {
