@@ -158,7 +158,7 @@ export interface AsyncApiOperation {
   readonly reply?: { readonly channel: Reference, readonly messages: readonly Reference[] }
   /** A one-line description. */
   readonly summary?: string
-  /** Names the security schemes that are required together. */
+  /** States what `security` cannot: combined schemes, roles, and optional authentication. */
   readonly description?: string
   /** The route's `schema.security`. Any one of these schemes is sufficient. */
   readonly security?: ReadonlyArray<AsyncApiSecurityScheme | Reference>

@@ -18,9 +18,10 @@ const FORMATS = {
 export function sample (given, model, depth = 0) {
   const schema = model.resolve(given)
   if (!isRecord(schema)) return null
+  // A discriminator that is restricted to one value keeps the default of its enum.
+  if ('const' in schema) return schema.const
   if (Array.isArray(schema.examples) && schema.examples.length > 0) return schema.examples[0]
   if ('default' in schema) return schema.default
-  if ('const' in schema) return schema.const
   if (Array.isArray(schema.enum) && schema.enum.length > 0) return schema.enum[0]
   const alternatives = schema.anyOf ?? schema.oneOf
   if (Array.isArray(alternatives)) {
