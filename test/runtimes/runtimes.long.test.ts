@@ -1,10 +1,11 @@
-import { spawn } from 'node:child_process'
+import { execFile, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
 import { createFolder } from '../helpers/brokers.ts'
 import { findProgram, skipOnWindows, skipWithout } from '../helpers/browser.ts'
@@ -15,10 +16,10 @@ import { killAtExit } from '../helpers/server-process.ts'
 import { until } from '../helpers/until.ts'
 
 // A black-box suite: server.mjs runs on each runtime with the packed package, and this process
-// talks to it as a client.
+// talks to it as a client. sqlite-faults.mjs runs there too, and prints what it has observed.
 
 const MIB = 1024 * 1024
-const RUNTIMES = { bun: ['server.mjs'], deno: ['run', '--allow-all', 'server.mjs'] }
+const RUNTIMES = { bun: [], deno: ['run', '--allow-all'] }
 
 let project: string | undefined
 t.teardown(() => {
@@ -30,11 +31,12 @@ for (const [runtime, args] of Object.entries(RUNTIMES)) {
   void t.test(runtime, { skip }, async (t) => {
     project ??= installPackage()
     const history = createFolder(t)
-    const start = (t: Test) => startServer(t, runtime, [...args, history])
+    const start = (t: Test) => startServer(t, runtime, [...args, 'server.mjs', history])
     const server = await start(t)
     await checkUpgrades(t, server)
     await checkMessages(t, server)
     await checkBackpressure(t, server)
+    await checkSqliteFaults(t, runtime, args)
 
     let position = ''
     await t.test('deduplicates a retried request', async (t) => {
@@ -157,7 +159,37 @@ async function checkBackpressure (t: Test, server: Server): Promise<void> {
   })
 }
 
-/** Installs the packed package and server.mjs in a new folder, and returns its path. */
+async function checkSqliteFaults (t: Test, runtime: string, args: string[]): Promise<void> {
+  async function runWithFault (t: Test, fault: string) {
+    const { stdout } = await promisify(execFile)(
+      locateRuntime(runtime),
+      [...args, 'sqlite-faults.mjs', createFolder(t), fault],
+      { ...processOptions(), timeout: 60_000 }
+    )
+    return JSON.parse(stdout) as { isStored: boolean, errors: string[], reopened: number }
+  }
+
+  for (const fault of ['overwritten', 'truncated', 'damaged in its schema']) {
+    await t.test(`replaces a history file that is ${fault}`, async (t) => {
+      const { isStored, errors } = await runWithFault(t, fault)
+      t.equal(isStored, true)
+      t.strictSame(errors.map((error) => error.includes('is corrupt and is replaced')), [true])
+    })
+  }
+
+  await t.test('waits for a history file that is locked at startup', async (t) => {
+    const { isStored, errors } = await runWithFault(t, 'locked')
+    t.strictSame({ isStored, errors }, { isStored: true, errors: [] })
+  })
+
+  await t.test('keeps the history file open if rebuilding it fills the disk', async (t) => {
+    t.strictSame(await runWithFault(t, 'full'), {
+      isStored: true, errors: ['database or disk is full'], reopened: 0
+    })
+  })
+}
+
+/** Installs the packed package and the programs in a new folder, and returns its path. */
 function installPackage (): string {
   const folder = mkdtempSync(join(tmpdir(), 'fastify-websock-runtimes-'))
   const [{ filename }] = JSON.parse(runNpm(
@@ -168,16 +200,28 @@ function installPackage (): string {
     ? ['fastify@5', 'typebox@1']
     : ['fastify', 'typebox'].map((name) => `${name}@${lockedVersionOf(name)}`)
   runNpm(folder, 'install', '--no-audit', '--no-fund', `./${filename}`, ...peers)
-  copyFileSync(join(__dirname, 'server.mjs'), join(folder, 'server.mjs'))
+  for (const name of ['server.mjs', 'sqlite-faults.mjs']) {
+    copyFileSync(join(__dirname, name), join(folder, name))
+  }
   return folder
 }
 
-async function startServer (t: Test, runtime: string, args: string[]) {
+function locateRuntime (runtime: string): string {
   const program = findProgram(runtime)
   if (program === undefined) throw new Error(`${runtime} is not on the PATH`)
-  const child = spawn(program, args, {
+  return program
+}
+
+function processOptions () {
+  return {
     cwd: project,
-    env: { PATH: process.env['PATH'], HOME: project, NO_COLOR: '1', DENO_NO_UPDATE_CHECK: '1' },
+    env: { PATH: process.env['PATH'], HOME: project, NO_COLOR: '1', DENO_NO_UPDATE_CHECK: '1' }
+  }
+}
+
+async function startServer (t: Test, runtime: string, args: string[]) {
+  const child = spawn(locateRuntime(runtime), args, {
+    ...processOptions(),
     stdio: ['ignore', 'pipe', 'inherit']
   })
   killAtExit(child)
