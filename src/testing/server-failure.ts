@@ -23,7 +23,7 @@ export function watchClosingError (connection: Connection): FindFailure {
     failure = findFailure()
     watched = undefined
     // Until V8 has formatted a stack, it keeps the `this` of each frame, such as the connection.
-    textOf(() => inspect(failure?.error))
+    textOf(() => inspect(failure?.error, { customInspect: false }))
   })
   return findFailure
 }

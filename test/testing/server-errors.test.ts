@@ -1,10 +1,13 @@
+import { join } from 'node:path'
 import { inspect } from 'node:util'
 import t, { type Test } from 'tap'
-import { createProcedure } from '../../src/index.ts'
+import websock, { createProcedure } from '../../src/index.ts'
 import { connect, drive } from '../../src/testing/index.ts'
+import { createFolder } from '../helpers/brokers.ts'
+import { skipOnWindows } from '../helpers/browser.ts'
 import { expireTimers } from '../helpers/expire-timers.ts'
-import { startUntyped, type UntypedRoute } from '../helpers/server.ts'
-import { gate } from '../helpers/until.ts'
+import { buildApp, startUntyped, type UntypedRoute } from '../helpers/server.ts'
+import { gate, turns } from '../helpers/until.ts'
 
 type Handler = UntypedRoute['websocketHandler']
 
@@ -100,6 +103,29 @@ void t.test('an invalid message is the cause, and only for its own client', asyn
   t.notOk('cause' in await failureOf(t, () => bob.next()))
 })
 
+const skip = skipOnWindows('A Unix socket')
+void t.test("over a Unix socket, a client never has another one's error", { skip }, async (t) => {
+  const path = join(createFolder(t), 'app.sock')
+  const { app } = buildApp(t)
+  const bothArrived = gate()
+  let arrived = 0
+  await app.register(websock)
+  app.get('/', {
+    ...defineRoute({ handleIn (id) { throw new Error(`client ${id}`) } }),
+    async preHandler () {
+      if (++arrived === 2) bothArrived.open()
+      await bothArrived.opened
+    }
+  })
+  await app.listen({ path })
+  const clients = await Promise.all([connect(app, '/', PATIENT), connect(app, '/', PATIENT)])
+  clients.push(await connect(app, '/', PATIENT))
+  for (const [id, client] of clients.entries()) client.send(id)
+  await Promise.all(clients.map(({ closed }) => closed))
+  const failures = await Promise.all(clients.map((client) => failureOf(t, () => client.next())))
+  t.strictSame(failures.map(({ cause }) => cause?.message), [undefined, undefined, 'client 2'])
+})
+
 void t.test('a test can still check that the client learns nothing of an error', async (t) => {
   const procedures = { read: createProcedure().query({ handler: bug }) }
   const { app } = await startUntyped(t, defineRoute({ handleIn: bug, procedures }))
@@ -175,6 +201,32 @@ void t.test('with rejectOnError, a step rejects if terminate times out', async (
   const route = defineRoute({ terminate: () => new Promise(() => {}) }, { terminateTimeoutMs: 1 })
   await using driven = await drive(route, REJECTING)
   t.equal((await failureOf(t, () => driven.cut())).cause.code, 'FST_WEBSOCK_CALLBACK_TIMEOUT')
+})
+
+void t.test('with rejectOnError, a step rejects if terminate outlasts its wait', async (t) => {
+  const released = gate()
+  const route = defineRoute({ terminate: () => released.opened }, { terminateTimeoutMs: 60_000 })
+  await using driven = await drive(route, { rejectOnError: true })
+  const failure = await failureOf(t, () => driven.disconnect())
+  t.match(failure.message, /`terminate` still runs after 3000 ms/)
+  released.open()
+})
+
+void t.test('with rejectOnError, a call that closes the connection awaits terminate', async (t) => {
+  const procedures = {
+    leave: createProcedure().mutation({ handler (_input, { ws }) { ws!.close(4000) } })
+  }
+  async function terminate () {
+    await turns()
+    bug()
+  }
+  await using driven: any = await drive(defineRoute({ procedures, terminate }), REJECTING)
+  // The second call cannot even be sent.
+  for (let calls = 0; calls < 2; calls++) {
+    const failure = await failureOf(t, () => driven.api.leave())
+    t.equal(failure.cause, error)
+    t.match(failure.message, /an error on the server/)
+  }
 })
 
 void t.test('with rejectOnError, the error that closed precedes that of terminate', async (t) => {
