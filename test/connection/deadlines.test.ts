@@ -92,7 +92,7 @@ test('postAt reads a Date once', async (t, clock) => {
   t.equal(await clock.runUntil(() => infos.length > 0), 10)
 })
 
-test('deadlines end with their connection', async (t, clock) => {
+test('after a close, postAt and cancel neither throw nor warn', async (t, clock) => {
   const { ws, client, infos, logs } = await startRecording(t)
   const pending = ws.postAt('before the close', Date.now() + 10)
   await client.send(closeFrame(1000))

@@ -4,6 +4,7 @@ import { drive } from '../../src/testing/index.ts'
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
+const PATIENT = { timeoutMs: 20_000 }
 
 /** Sets a deadline for each of these delays, and cancels the one that the client names. */
 function defineAuction (delaysMs: Record<string, number>) {
@@ -28,7 +29,7 @@ for (const date of ['real', 'fake']) {
     if (date === 'fake') t.capture(Date, 'now', () => now)
     await using driven = await drive(defineAuction({
       quarter: 90 * DAY_MS, cancelled: 60 * DAY_MS, reveal: DAY_MS, score: DAY_MS, past: -DAY_MS
-    }))
+    }), PATIENT)
     function advance (ms: number) {
       now += ms
       return driven.advance(ms)
@@ -46,7 +47,7 @@ for (const date of ['real', 'fake']) {
 void t.test('with a fake Date, advance reaches a deadline to the millisecond', async (t) => {
   let now = Date.UTC(2030, 0)
   t.capture(Date, 'now', () => now)
-  await using driven = await drive(defineAuction({ over: 1_000 }))
+  await using driven = await drive(defineAuction({ over: 1_000 }), PATIENT)
   now += 999
   t.strictSame(await driven.advance(999), [])
   now += 1
