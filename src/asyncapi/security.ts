@@ -57,7 +57,8 @@ function joinAlternatives (alternatives: readonly string[][]): string {
   return alternatives.map((names) => names.join(' and ')).join('; or ')
 }
 
+/** Fastify does not validate `schema.security`, so one role may also come as a string. */
 function nameWithRoles (requirement: Requirements[number]): string[] {
   return Object.entries(requirement)
-    .map(([name, roles]) => roles.length > 0 ? `${name} (${roles.join(', ')})` : name)
+    .map(([name, roles]) => roles.length > 0 ? `${name} (${[roles].flat().join(', ')})` : name)
 }

@@ -30,6 +30,13 @@ void t.test('states the roles of a scheme without scopes in the description', as
   })
 })
 
+void t.test('accepts a role that is not in an array', async (t) => {
+  t.strictSame(await describeRoute(t, [{ bearer: 'admin' as never }]), {
+    security: [referTo('bearer')],
+    description: 'Accepted: bearer (admin).'
+  })
+})
+
 void t.test('lists a scheme once if its alternatives differ only in their roles', async (t) => {
   t.strictSame(await describeRoute(t, [{ bearer: ['admin'] }, { bearer: ['owner'] }]), {
     security: [referTo('bearer')],
