@@ -159,6 +159,7 @@ void root.test('the error of postAfter names postAt where that is the remedy', a
       message: new RegExp(`got ${ms}\\. For a deadline, use ws\\.postAt$`)
     })
   }
+  t.ok(t.throws(() => ws.postAfter('over', -1)) instanceof RangeError)
   t.throws(() => ws.postAfter('over', NaN), { message: /got NaN$/ })
   t.throws(() => ws.postInterval('tick', -1), { message: /got -1$/ })
 })

@@ -56,6 +56,12 @@ module.exports = {
     'replace closes a connection on an older node and resolves with false': REPLACE,
     'replace resolves with false for a node that no longer exists': REPLACE
   },
+  'test/connection/timers-and-refs.test.ts': {
+    'an invalid delay is refused, and the error names it': {
+      releases: ['0.2.0', '0.3.0'],
+      reason: "it compares an error's whole message, which the manual allows to be reworded"
+    }
+  },
   'test/engines/local-read-only.test.ts': {
     'sockets of dead peers on a read-only disk are logged once, and deleted later': {
       releases: ['1.0.2', '1.0.3', '1.0.4'],
