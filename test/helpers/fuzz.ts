@@ -24,7 +24,7 @@ export function buildScript (random: Random, tls = false): Script {
     frames.push(...at === faultAt ? fault(random, small) : good(random, small, letters))
   }
   return {
-    chunks: chunksOf(random, frames),
+    chunks: chunksOf(random, frames, maxChunkOf(letters, tls)),
     eager: rough === undefined && random(4) === 0,
     hasty,
     small,
@@ -167,10 +167,21 @@ export function encode (
   })
 }
 
-/** The size of Node's largest socket read. */
-const MAX_CHUNK = 65_536
+/** The size of Node's largest socket read. TLS delivers each record as a read of its own. */
+const MAX_READ = { tcp: 65_536, tls: 16_384 }
+/** The first chunk may share its read with the handshake. */
+const MAX_HANDSHAKE = 256
 
-function chunksOf (random: Random, frames: readonly Buffer[]): Buffer[] {
+/**
+ * In a script that posts infos (the command `I`), each chunk fits in one read. Otherwise a pause
+ * could hold back the rest of a chunk, and an info may come before or after those messages.
+ */
+function maxChunkOf (letters: readonly string[], tls: boolean): number {
+  if (!letters.includes('I')) return MAX_READ.tcp
+  return (tls ? MAX_READ.tls : MAX_READ.tcp) - MAX_HANDSHAKE
+}
+
+function chunksOf (random: Random, frames: readonly Buffer[], maxChunk: number): Buffer[] {
   const bytes = Buffer.concat(frames)
   const kind = random(6)
   if (kind === 0 && bytes.length < 600) {
@@ -182,8 +193,8 @@ function chunksOf (random: Random, frames: readonly Buffer[]): Buffer[] {
       ? [bytes]
       : kind === 3 ? nearBoundaries(random, frames, bytes) : cut(random, bytes, 2 + random(8))
   return chunks.flatMap((chunk) =>
-    Array.from({ length: Math.ceil(chunk.length / MAX_CHUNK) }, (_none, i) =>
-      chunk.subarray(i * MAX_CHUNK, (i + 1) * MAX_CHUNK)
+    Array.from({ length: Math.ceil(chunk.length / maxChunk) }, (_none, i) =>
+      chunk.subarray(i * maxChunk, (i + 1) * maxChunk)
     )
   )
 }
