@@ -208,8 +208,40 @@ void t.test('with rejectOnError, a step rejects if terminate outlasts its wait',
   const route = defineRoute({ terminate: () => released.opened }, { terminateTimeoutMs: 60_000 })
   await using driven = await drive(route, { rejectOnError: true })
   const failure = await failureOf(t, () => driven.disconnect())
-  t.match(failure.message, /`terminate` still runs after 3000 ms/)
+  t.match(failure.message, /`terminate` has not finished within the step's 3000 ms/)
   released.open()
+})
+
+void t.test('with rejectOnError, a step rejects if a task holds back terminate', async (t) => {
+  const released = gate()
+  const init: Handler['init'] = (_args, ws) => { ws.run(() => released.opened) }
+  const start = (handler: Handler) =>
+    drive(defineRoute(handler, { terminateTimeoutMs: 60_000 }), { rejectOnError: true })
+  await using driven = await start({ init, terminate: bug })
+  await using withoutTerminate = await start({ init })
+  const [failure, sent] = await Promise.all([
+    failureOf(t, () => driven.disconnect()), withoutTerminate.disconnect()
+  ]).finally(released.open)
+  t.match(failure.message, /`terminate` has not finished/)
+  t.strictSame(sent, [])
+})
+
+void t.test('with rejectOnError, a step awaits terminate after an overdue cleanup', async (t) => {
+  const released = gate()
+  const procedures = {
+    watch: createProcedure().join({ handler (_input, call) { call.defer(() => released.opened) } })
+  }
+  async function terminate () {
+    await turns()
+    bug()
+  }
+  const route = defineRoute({ procedures, terminate })
+  await using driven: any = await drive(route, { rejectOnError: true })
+  const subscription = await driven.api.watch()
+  await subscription.leave()
+  await driven.settled()
+  released.open()
+  t.equal((await failureOf(t, () => driven.cut())).cause, error)
 })
 
 void t.test('with rejectOnError, a call that closes the connection awaits terminate', async (t) => {
