@@ -1,0 +1,215 @@
+// `ws.closeAt` when the system's clock jumps forward, which moves `Date.now()` and no timer.
+import { createHook } from 'node:async_hooks'
+import t, { type Test } from 'tap'
+import { drive } from '../../src/testing/index.ts'
+import { connect } from '../helpers/client.ts'
+import { startManual } from '../helpers/manual-link.ts'
+import { closeFrame, text, wire } from '../helpers/raw.ts'
+import { startRoute } from '../helpers/server.ts'
+import { gate, turns } from '../helpers/until.ts'
+import { exactTest } from '../pubsub/frozen-clock.ts'
+
+const MINUTE_MS = 60_000
+const HOUR_MS = 60 * MINUTE_MS
+const DAY_MS = 24 * HOUR_MS
+
+/** Node has no public way to read a timer's length or to run it early. */
+interface Timer extends NodeJS.Timeout {
+  readonly _idleTimeout: number
+  readonly _repeat: number | null
+  readonly _destroyed: boolean
+  readonly _onTimeout: () => void
+}
+
+/** The real timers that some calls have started. No fake clock reaches that of the check. */
+class RealTimers {
+  readonly #started: Timer[] = []
+
+  get pending (): Timer[] { return this.#started.filter((timer) => !timer._destroyed) }
+
+  record (call: () => unknown): void {
+    const hook = createHook({
+      init: (_id, type, _triggerId, resource) => {
+        if (type === 'Timeout') this.#started.push(resource as Timer)
+      }
+    }).enable()
+    try {
+      call()
+    } finally {
+      hook.disable()
+    }
+  }
+
+  /** Fires each timer that has a delay of at most a minute, once. */
+  async passMinute (): Promise<void> {
+    for (const timer of this.pending.filter((timer) => timer._idleTimeout <= MINUTE_MS)) {
+      const { _onTimeout: task } = timer
+      if (timer._repeat === null) clearTimeout(timer)
+      task()
+    }
+    await turns()
+  }
+}
+
+/** Stops `Date.now()`, and returns a function that moves it. */
+function stopDate (t: Test): (ms: number) => void {
+  let now = Date.now()
+  t.capture(Date, 'now', () => now)
+  return (ms) => { now += ms }
+}
+
+/** Opens a connection whose session expires in `ms`. */
+async function startSession (
+  t: Test, ms: number, options = {}, handler: Parameters<typeof startManual>[2] = {}
+) {
+  const started = await startManual(t, options, handler)
+  const jump = stopDate(t)
+  const timers = new RealTimers()
+  timers.record(() => started.ws.closeAt(Date.now() + ms, 4403, 'expired'))
+  return { ...started, jump, timers }
+}
+
+void t.test('after a suspend, only the valid session receives a broadcast', async (t) => {
+  const jump = stopDate(t)
+  const timers = new RealTimers()
+  const lifetimesMs = [30 * MINUTE_MS, 10 * HOUR_MS]
+  const { app, url } = await startRoute(t, {
+    init (_args, ws) {
+      ws.subscribe('private')
+      timers.record(() => ws.closeAt(Date.now() + lifetimesMs.shift()!, 4403, 'expired'))
+    }
+  })
+  const expired = await connect(t, url('/'))
+  const valid = await connect(t, url('/'))
+  jump(4 * HOUR_MS)
+  await timers.passMinute()
+  app.websock.broadcast('private', 'secret')
+  t.equal(await valid.next(), 'secret')
+  await t.rejects(expired.next(), { message: /^closed 4403 expired / })
+})
+
+for (const ms of [MINUTE_MS, MINUTE_MS + 1, HOUR_MS, 365 * DAY_MS]) {
+  void t.test(`closeAt follows a jump of ${ms} ms, without a heartbeat`, async (t) => {
+    const { client, reasons, jump, timers } = await startSession(t, ms, { heartbeatIntervalMs: 0 })
+    jump(ms)
+    await timers.passMinute()
+    t.strictSame(wire(client), ['close 4403 expired'])
+    t.strictSame(reasons, [{ type: 'normal' }])
+    t.equal(timers.pending.length, 0)
+  })
+}
+
+void t.test('after a jump that ends before its time, closeAt waits for the rest', async (t) => {
+  const { client, jump, timers } = await startSession(t, HOUR_MS)
+  jump(HOUR_MS - 1)
+  await timers.passMinute()
+  t.strictSame(wire(client), [])
+  jump(1)
+  await timers.passMinute()
+  t.strictSame(wire(client), ['close 4403 expired'])
+})
+
+void t.test('closeAt follows a jump while the connection is paused', async (t) => {
+  const { client, ws, jump, timers } = await startSession(t, HOUR_MS)
+  ws.pause()
+  jump(DAY_MS)
+  await timers.passMinute()
+  t.strictSame(wire(client), ['close 4403 expired'])
+})
+
+void t.test('closeAt follows a jump behind a hung callback', async (t) => {
+  const released = gate()
+  const handler = { handleIn: () => released.opened }
+  const { client, ws, jump, timers } = await startSession(t, HOUR_MS, {}, handler)
+  await client.send(text('hang'))
+  jump(DAY_MS)
+  await timers.passMinute()
+  t.strictSame(wire(client), ['close 4403 expired'])
+  t.equal(ws.signal.aborted, true)
+  released.open()
+})
+
+void t.test('after a jump, only the latest schedule closes the connection', async (t) => {
+  const { client, ws, jump, timers } = await startSession(t, HOUR_MS)
+  timers.record(() => ws.closeAt(Date.now() + 2 * DAY_MS, 4000, 'renewed'))
+  jump(DAY_MS)
+  await timers.passMinute()
+  t.strictSame(wire(client), [])
+  jump(DAY_MS)
+  await timers.passMinute()
+  t.strictSame(wire(client), ['close 4000 renewed'])
+  t.equal(timers.pending.length, 0)
+})
+
+void t.test('a cancelled closeAt leaves no timer', async (t) => {
+  const { ws, timers } = await startSession(t, HOUR_MS)
+  ws.closeAt(null)
+  t.equal(timers.pending.length, 0)
+})
+
+void t.test('the timers of closeAt never keep the process alive', async (t) => {
+  const { timers } = await startSession(t, HOUR_MS)
+  t.strictSame(new Set(timers.pending.map((timer) => timer.hasRef())), new Set([false]))
+})
+
+void t.test('a closeAt that is at most a minute away has one timer', async (t) => {
+  const { timers } = await startSession(t, MINUTE_MS)
+  t.equal(timers.pending.length, 1)
+})
+
+void t.test('no timer of closeAt outlives its connection', async (t) => {
+  const { client, ws, timers } = await startSession(t, HOUR_MS)
+  await client.send(closeFrame(1000))
+  timers.record(() => ws.closeAt(Date.now() + HOUR_MS))
+  t.equal(timers.pending.length, 0)
+})
+
+void t.test("neither do the first timers, if a task's abort listener starts them", async (t) => {
+  const { client, ws } = await startManual(t, {}, { handleInfo () {} })
+  const timers = new RealTimers()
+  const aborted = gate()
+  ws.run((signal) => {
+    signal.addEventListener('abort', () => {
+      timers.record(() => {
+        ws.closeAt(Date.now() + HOUR_MS)
+        ws.postInterval('tick', HOUR_MS)
+      })
+      aborted.open()
+    })
+    return aborted.opened
+  })
+  await client.send(closeFrame(1000))
+  await aborted.opened
+  t.equal(timers.pending.length, 0)
+})
+
+exactTest('a lease that a task renews survives a step of the clock', async (t, clock) => {
+  const heartbeat = { heartbeatIntervalMs: 5_000, heartbeatTimeoutMs: MINUTE_MS }
+  const { client, ws } = await startManual(t, heartbeat)
+  const jump = stopDate(t)
+  const renew = () => ws.closeAt(Date.now() + 45_000, 4002, 'upstream is silent')
+  renew()
+  for (let renewals = 0; renewals < 10; renewals++) {
+    jump(MINUTE_MS)
+    await clock.advance(2_000)
+    renew()
+  }
+  t.equal(client.closeCode, undefined)
+})
+
+for (const ms of [1_500, HOUR_MS]) {
+  void t.test(`under drive, only advance reaches a closeAt that is ${ms} ms away`, async (t) => {
+    const jump = stopDate(t)
+    const timers = new RealTimers()
+    await using driven = await drive({
+      websocketHandler: {
+        init (_args: unknown, ws: any) { timers.record(() => ws.closeAt(Date.now() + ms, 4000)) }
+      }
+    }, { timeoutMs: 20_000 })
+    jump(DAY_MS)
+    await timers.passMinute()
+    t.equal(driven.end, undefined)
+    await driven.advance(ms)
+    t.strictSame(await driven.closed, { code: 4000, reason: '' })
+  })
+}

@@ -1,0 +1,116 @@
+// Needs its own process: it loads the plugin again, and fakes the timers of every app.
+// `ws.closeAt` under the fake timers of node:test, whose `tick` moves `Date` before any timer runs.
+import { join } from 'node:path'
+import { mock } from 'node:test'
+import Fastify from 'fastify'
+import t, { type Test } from 'tap'
+import websock from '../../src/index.ts'
+import { connect } from '../../src/testing/index.ts'
+import type { Handler } from '../helpers/server.ts'
+import { turns } from '../helpers/until.ts'
+
+const MINUTE_MS = 60_000
+const PATIENT = { timeoutMs: 20_000 }
+
+function installFakeTimers (now = Date.now()): void {
+  mock.timers.enable({ apis: ['Date', 'setTimeout', 'setInterval'], now })
+  performance.now = () => Date.now()
+}
+
+function restoreTimers (): void {
+  mock.reset()
+  Reflect.deleteProperty(performance, 'now')
+}
+
+/** Starts an app with one client. The real timers are restored before it closes. */
+async function start (t: Test, websocketHandler: Handler, plugin = websock) {
+  const app = Fastify()
+  t.teardown(() => {
+    restoreTimers()
+    return app.close()
+  })
+  await app.register(plugin)
+  app.get('/', { websocketHandler })
+  return { app, client: await connect(app, '/', PATIENT) }
+}
+
+/** Loads the plugin now, as an app with @fastify/autoload does when a test builds it. */
+function loadPluginAgain (): typeof websock {
+  const source = join(__dirname, '../../src')
+  for (const path of Object.keys(require.cache)) {
+    if (path.startsWith(source)) Reflect.deleteProperty(require.cache, path)
+  }
+  return require('../../src/index.ts').default
+}
+
+for (const [when, load] of Object.entries({ before: () => websock, after: loadPluginAgain })) {
+  const loaded = `with the plugin loaded ${when} the fake timers`
+
+  void t.test(`one long tick sends the app's warning before the close, ${loaded}`, async (t) => {
+    installFakeTimers()
+    const { client } = await start(t, {
+      init (_args, ws) {
+        ws.closeAt(Date.now() + 60 * MINUTE_MS, 4403)
+        setTimeout(() => ws.send('expires soon'), 55 * MINUTE_MS)
+      }
+    }, load())
+    mock.timers.tick(60 * MINUTE_MS)
+    t.equal(await client.next(), 'expires soon')
+    t.equal((await client.closed).code, 4403)
+  })
+
+  void t.test(`one long tick keeps a session that an interval renews, ${loaded}`, async (t) => {
+    installFakeTimers()
+    const { client } = await start(t, {
+      init (_args, ws) {
+        const renew = () => ws.closeAt(Date.now() + 15 * MINUTE_MS, 4403)
+        renew()
+        setInterval(renew, 10 * MINUTE_MS)
+      },
+      handleIn: (_message, _state, ws) => ws.push('still open')
+    }, load())
+    mock.timers.tick(60 * MINUTE_MS)
+    await turns()
+    client.send('hello')
+    t.equal(await client.next(), 'still open')
+  })
+
+  void t.test(`closing the app cancels no timer of the next test, ${loaded}`, async (t) => {
+    installFakeTimers()
+    const { app } = await start(t, {
+      init: (_args, ws) => ws.closeAt(Date.now() + 60 * MINUTE_MS, 4403)
+    }, load())
+    restoreTimers()
+    await app.close()
+
+    installFakeTimers()
+    let hasFired = false
+    setTimeout(() => { hasFired = true }, 10)
+    mock.timers.tick(10)
+    t.equal(hasFired, true)
+  })
+}
+
+void t.test('one tick reaches closeAt without a fake Date', async (t) => {
+  mock.timers.enable({ apis: ['setTimeout'] })
+  const { client } = await start(t, {
+    init: (_args, ws) => ws.closeAt(Date.now() + 30 * MINUTE_MS, 4403, 'expired')
+  })
+  mock.timers.tick(30 * MINUTE_MS)
+  t.strictSame(await client.closed, { code: 4403, reason: 'expired' })
+})
+
+void t.test('a client can close after a fake date in the past is restored', async (t) => {
+  installFakeTimers(Date.UTC(2025, 0))
+  const reasons: string[] = []
+  const { app, client } = await start(t, {
+    init: (_args, ws) => ws.closeAt(Date.now() + 60 * MINUTE_MS, 4403, 'expired'),
+    terminate ({ type }) { reasons.push(type) }
+  })
+  mock.timers.tick(MINUTE_MS)
+  restoreTimers()
+  await client.close(1000)
+  await app.close()
+  t.equal((await client.closed).code, 1000)
+  t.strictSame(reasons, ['remote'])
+})
