@@ -15,16 +15,23 @@ const GUIDE = readPage('docs/guides/testing.md')
 const REFERENCE = readPage('docs/reference/testing-api.md')
 const MISSED = /no message with the event never within 3000 ms[^]*← {"event":"said","from":"bob"/
 
+/** A runner's name in the table of fake timers, and the functions that the pages name for it. */
+interface Runner { name: string, tick: string, setDate: string }
+
+const NODE_TEST = { name: 'node:test', tick: 'mock.timers.tick', setDate: 'mock.timers.setTime' }
+const VITEST = { name: 'Vitest 4', tick: 'vi.advanceTimersByTime', setDate: 'vi.setSystemTime' }
+const JEST = { name: 'Jest 30', tick: 'jest.advanceTimersByTime', setDate: 'jest.setSystemTime' }
+
 void t.test('the testing pages hold in node:test', async (t) => {
-  const folder = await writeSuite(t, 'node:test', 'mock.timers.tick', `
+  const folder = await writeSuite(t, NODE_TEST, `
     import { afterEach, mock, test } from 'node:test'`)
   const output = await runNode(folder, '--test', '--test-reporter=tap', 'guide.test.mjs')
-  t.match(output, /# pass 11\n# fail 1\n/)
+  t.match(output, /# pass 14\n# fail 1\n/)
   t.match(output, MISSED)
 })
 
 void t.test('the testing pages hold in Vitest', async (t) => {
-  const folder = await writeSuite(t, 'Vitest 4', 'vi.advanceTimersByTime', `
+  const folder = await writeSuite(t, VITEST, `
     import { afterEach, test, vi } from 'vitest'`)
   // In an app the package is in node_modules, which Vitest leaves to Node.
   const config = 'export default { test: { server: { deps: { external: [/\\/dist\\//] } } } }'
@@ -32,7 +39,7 @@ void t.test('the testing pages hold in Vitest', async (t) => {
   const vitest = join(ROOT, 'node_modules/vitest/vitest.mjs')
   // On a busy machine, the default of 5 s expires before the wait that is meant to fail.
   const output = await runNode(folder, vitest, 'run', '--testTimeout=60000')
-  t.match(output, '1 failed | 11 passed')
+  t.match(output, '1 failed | 14 passed')
   t.match(output, MISSED)
 })
 
@@ -41,7 +48,7 @@ void t.test('the testing pages hold in Jest', async (t) => {
   t.teardown(() => rm(tools, { recursive: true }))
   const options = ['--no-audit', '--no-fund', '--ignore-scripts', '--prefer-offline']
   runNpm(tools, 'install', '--prefix', tools, ...options, `jest@${JEST_VERSION}`)
-  const folder = await writeSuite(t, 'Jest 30', 'jest.advanceTimersByTime', `
+  const folder = await writeSuite(t, JEST, `
     import { jest } from '@jest/globals'`)
   await symlink(join(tools, 'node_modules'), join(folder, 'node_modules'))
   // In an app the package is in node_modules, which Jest does not transform.
@@ -49,25 +56,26 @@ void t.test('the testing pages hold in Jest', async (t) => {
   await writeFile(join(folder, 'jest.config.json'), JSON.stringify(config))
   const [, ...args] = blockOf(REFERENCE, 'ES modules in Jest').trim().split(' ')
   const output = await runNode(folder, ...args)
-  t.match(output, '1 failed, 11 passed')
+  t.match(output, '1 failed, 14 passed')
   t.match(output, MISSED)
 })
 
 /** Writes the tests into a folder of this package, where their dependencies are found. */
-async function writeSuite (t: Test, runner: string, tick: string, imports: string) {
+async function writeSuite (t: Test, runner: Runner, imports: string) {
   const folder = await mkdtemp(join(ROOT, 'test/fixtures/runner-'))
   t.teardown(() => rm(folder, { recursive: true }))
   const options = { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 }
-  const source = ts.transpile(imports + buildSuite(runner, tick), options)
+  const source = ts.transpile(imports + buildSuite(runner), options)
   await writeFile(join(folder, 'guide.test.mjs'), source)
   await copyFile(join(ROOT, 'test/fixtures/guide-app.mjs'), join(folder, 'app.mjs'))
   return folder
 }
 
-/** Returns 11 tests that pass, and one that fails with a transcript. */
-function buildSuite (runner: string, tick: string): string {
-  const row = REFERENCE.split('\n').find((line) => line.startsWith(`| ${runner} |`))
+/** Returns 14 tests that pass, and one that fails with a transcript. */
+function buildSuite ({ name, tick, setDate }: Runner): string {
+  const row = REFERENCE.split('\n').find((line) => line.startsWith(`| ${name} |`))
   assert.ok(row !== undefined && REFERENCE.includes(`\`${tick}\``))
+  assert.ok(GUIDE.includes(`\`${setDate}\``), `the guide does not name ${setDate}`)
   const [, install, , restore] = row.split('`')
   const integration = blockOf(GUIDE, 'Integration tests with `connect`')
     .replace(/^(test\(.*|}\))$/gm, '')
@@ -108,9 +116,9 @@ function buildSuite (runner: string, tick: string): string {
     }
     ${blockOf(REFERENCE, 'Timeouts under fake timers').replace('mock.timers.tick', tick)}
 
-    ${examples.map(([name, code]) => `
-      test('${name}', async () => { ${code} })
-      test('${name} with fake timers', async () => { ${install}; ${code} })`).join('')}
+    ${examples.map(([title, code]) => `
+      test('${title}', async () => { ${code} })
+      test('${title} with fake timers', async () => { ${install}; ${code} })`).join('')}
 
     test('reaches the idle timeout', async () => {
       const app = await startFakedApp()
@@ -137,6 +145,42 @@ function buildSuite (runner: string, tick: string): string {
       const client = await connect(app, '/count/a?nick=bob')
       await driven.advance(10_000)
       assert.deepEqual(await client.next(), { event: 'count', n: 0 })
+    })
+    for (const days of [30, 365]) {
+      test('reaches a deadline on day ' + days, async () => {
+        ${install}
+        const dayMs = 86_400_000
+        const expiresAt = Date.now() + days * dayMs
+        const driven = await drive({
+          websocketHandler: {
+            init (_args, ws) {
+              ws.postAt('warning', expiresAt - dayMs)
+              ws.closeAt(expiresAt, 4403, 'expired')
+            },
+            handleInfo: (_info, _state, ws) => ws.push((expiresAt - Date.now()) + ' ms left')
+          }
+        }, { rejectOnError: true })
+        cleanups.push(() => driven.app.close())
+        function advance (ms) {
+          ${setDate}(Date.now() + ms)
+          return driven.advance(ms)
+        }
+        assert.deepEqual(await advance((days - 1) * dayMs), [dayMs + ' ms left'])
+        await advance(dayMs - 1)
+        assert.equal(driven.end, undefined)
+        await advance(1)
+        assert.deepEqual(await driven.closed, { code: 4403, reason: 'expired' })
+      })
+    }
+    test('fakes performance.now without recording its calls, and restores it', () => {
+      const realNow = performance.now
+      ${install}
+      const before = performance.now()
+      ${tick}(1_000)
+      assert.equal(performance.now() - before, 1_000)
+      assert.equal(performance.now.mock, undefined)
+      ${restore}
+      assert.equal(performance.now, realNow)
     })
     test('fails in real time', async () => {
       ${install}
