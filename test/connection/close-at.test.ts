@@ -141,6 +141,14 @@ void t.test('after a jump, only the latest schedule closes the connection', asyn
   t.equal(timers.pending.length, 0)
 })
 
+void t.test('after a stall, an overdue renewal runs before closeAt closes', async (t) => {
+  const { client, ws, jump, timers } = await startSession(t, HOUR_MS)
+  timers.record(() => setTimeout(() => ws.closeAt(Date.now() + HOUR_MS), MINUTE_MS))
+  jump(2 * HOUR_MS)
+  await timers.passMinute()
+  t.strictSame(wire(client), [])
+})
+
 void t.test('a cancelled closeAt leaves no timer', async (t) => {
   const { ws, timers } = await startSession(t, HOUR_MS)
   ws.closeAt(null)
@@ -195,6 +203,11 @@ exactTest('a lease that a task renews survives a step of the clock', async (t, c
     renew()
   }
   t.equal(client.closeCode, undefined)
+})
+
+void t.test('so does a longer lease, because no check precedes its first minute', async (t) => {
+  const { timers } = await startSession(t, HOUR_MS)
+  t.equal(Math.min(...timers.pending.map((timer) => timer._idleTimeout)), MINUTE_MS)
 })
 
 for (const ms of [1_500, HOUR_MS]) {

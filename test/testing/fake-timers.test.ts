@@ -91,6 +91,19 @@ for (const [when, load] of Object.entries({ before: () => websock, after: loadPl
   })
 }
 
+void t.test('closeAt works if setInterval was a stub while the plugin loaded', async (t) => {
+  mock.method(globalThis, 'setInterval', () => undefined)
+  const plugin = loadPluginAgain()
+  mock.reset()
+  const { client } = await start(t, {
+    init (_args, ws) {
+      ws.closeAt(Date.now() + 60 * MINUTE_MS, 4403)
+      return ws.push('welcome')
+    }
+  }, plugin)
+  t.equal(await client.next(), 'welcome')
+})
+
 void t.test('one tick reaches closeAt without a fake Date', async (t) => {
   mock.timers.enable({ apis: ['setTimeout'] })
   const { client } = await start(t, {

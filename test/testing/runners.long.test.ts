@@ -36,10 +36,13 @@ void t.test('the testing pages hold in Vitest', async (t) => {
   // In an app the package is in node_modules, which Vitest leaves to Node.
   const config = 'export default { test: { server: { deps: { external: [/\\/dist\\//] } } } }'
   await writeFile(join(folder, 'vitest.config.mjs'), config)
+  await writeLateImport(folder, `
+    import { test, vi } from 'vitest'
+    const install = (toFake) => vi.useFakeTimers({ toFake })`)
   const vitest = join(ROOT, 'node_modules/vitest/vitest.mjs')
   // On a busy machine, the default of 5 s expires before the wait that is meant to fail.
   const output = await runNode(folder, vitest, 'run', '--testTimeout=60000')
-  t.match(output, '1 failed | 14 passed')
+  t.match(output, '1 failed | 15 passed')
   t.match(output, MISSED)
 })
 
@@ -54,9 +57,13 @@ void t.test('the testing pages hold in Jest', async (t) => {
   // In an app the package is in node_modules, which Jest does not transform.
   const config = { transform: {}, testTimeout: 60_000, cacheDirectory: join(tools, 'cache') }
   await writeFile(join(folder, 'jest.config.json'), JSON.stringify(config))
+  // Jest depends on this package. Used directly, it also replaces the functions of `node:timers`.
+  await writeLateImport(folder, `
+    import fakeTimers from '@sinonjs/fake-timers'
+    const install = (toFake) => fakeTimers.install({ toFake })`)
   const [, ...args] = blockOf(REFERENCE, 'ES modules in Jest').trim().split(' ')
   const output = await runNode(folder, ...args)
-  t.match(output, '1 failed, 14 passed')
+  t.match(output, '1 failed, 15 passed')
   t.match(output, MISSED)
 })
 
@@ -69,6 +76,34 @@ async function writeSuite (t: Test, runner: Runner, imports: string) {
   await writeFile(join(folder, 'guide.test.mjs'), source)
   await copyFile(join(ROOT, 'test/fixtures/guide-app.mjs'), join(folder, 'app.mjs'))
   return folder
+}
+
+/** Writes one more test, which loads the plugin after the `install` that `header` defines. */
+async function writeLateImport (folder: string, header: string): Promise<void> {
+  await writeFile(join(folder, 'late-import.test.mjs'), `${header}
+    import assert from 'node:assert/strict'
+
+    test('closeAt starts one fake timer if the plugin was loaded under fake timers', async () => {
+      install(['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval'])
+      const { clock } = setTimeout
+      const { buildApp } = await import('./app.mjs')
+      const { connect } = await import('fastify-websock/testing')
+      const app = await buildApp()
+      let started
+      app.get('/', {
+        websocketHandler: {
+          init (_args, ws) {
+            const before = clock.countTimers()
+            ws.closeAt(Date.now() + 3_600_000)
+            started = clock.countTimers() - before
+          }
+        }
+      })
+      await connect(app, '/')
+      clock.uninstall()
+      await app.close()
+      assert.equal(started, 1)
+    })`)
 }
 
 /** Returns 14 tests that pass, and one that fails with a transcript. */
