@@ -205,7 +205,7 @@ exactTest('a lease that a task renews survives a step of the clock', async (t, c
   t.equal(client.closeCode, undefined)
 })
 
-void t.test('so does a longer lease, because no check precedes its first minute', async (t) => {
+void t.test('no check of closeAt runs before its first minute', async (t) => {
   const { timers } = await startSession(t, HOUR_MS)
   t.equal(Math.min(...timers.pending.map((timer) => timer._idleTimeout)), MINUTE_MS)
 })

@@ -2,6 +2,7 @@
 // `ws.closeAt` under the fake timers of node:test, whose `tick` moves `Date` before any timer runs.
 import { join } from 'node:path'
 import { mock } from 'node:test'
+import timers from 'node:timers'
 import Fastify from 'fastify'
 import t, { type Test } from 'tap'
 import websock from '../../src/index.ts'
@@ -91,18 +92,20 @@ for (const [when, load] of Object.entries({ before: () => websock, after: loadPl
   })
 }
 
-void t.test('closeAt works if setInterval was a stub while the plugin loaded', async (t) => {
-  mock.method(globalThis, 'setInterval', () => undefined)
-  const plugin = loadPluginAgain()
-  mock.reset()
-  const { client } = await start(t, {
-    init (_args, ws) {
-      ws.closeAt(Date.now() + 60 * MINUTE_MS, 4403)
-      return ws.push('welcome')
-    }
-  }, plugin)
-  t.equal(await client.next(), 'welcome')
-})
+for (const [name, owner] of Object.entries({ globalThis, 'node:timers': timers })) {
+  void t.test(`closeAt works if the plugin was loaded under a stub on ${name}`, async (t) => {
+    mock.method(owner, 'setInterval', () => undefined)
+    const plugin = loadPluginAgain()
+    mock.reset()
+    const { client } = await start(t, {
+      init (_args, ws) {
+        ws.closeAt(Date.now() + 60 * MINUTE_MS, 4403)
+        return ws.push('welcome')
+      }
+    }, plugin)
+    t.equal(await client.next(), 'welcome')
+  })
+}
 
 void t.test('one tick reaches closeAt without a fake Date', async (t) => {
   mock.timers.enable({ apis: ['setTimeout'] })

@@ -11,8 +11,10 @@ const { setInterval, clearInterval } = timers
 export function startRealInterval (task: () => void, ms: number): NodeJS.Timeout | undefined {
   // Sinon's fake timers mark their functions.
   if ('clock' in setInterval) return undefined
-  const interval = setInterval(task, ms).unref()
-  if (!interval.hasRef()) return interval
+  // A stub may return nothing.
+  const interval = setInterval(task, ms) as NodeJS.Timeout | undefined
+  interval?.unref()
+  if (interval?.hasRef() !== true) return interval
   // Only the timers of node:test ignore `unref`. Clearing this one later, after their reset, would
   // cancel a timer of the next test.
   clearInterval(interval)
