@@ -115,9 +115,11 @@ for (const [name, send] of Object.entries(ASYNC_SENDS)) {
   })
 }
 
-void t.test('warns about an async `z.stringFormat`, which accepts every string', async (t) => {
+void t.test('warns about an async `z.stringFormat`', async (t) => {
+  // Before 4.7, zod takes the promise for `true`.
+  const verdict = z.core.version.minor < 7 ? 'accepted' : 'rejected'
   const server = await startReceiving(t, COMPILERS.zod, z.stringFormat('free', reject))
-  t.equal(await (await connect(t, server.url('/'))).ask('"ann"'), 'accepted')
+  t.equal(await (await connect(t, server.url('/'))).ask('"ann"'), verdict)
   t.strictSame(await findWarned(server), ['receive'])
 })
 

@@ -87,7 +87,9 @@ void t.test('handles the rejections that zod itself abandons', async (t) => {
     .map(([name, input]) => [name, procedure.query({ input, handler: () => 200 })])))
   const outcomes = await Promise.all(Object.keys(inputs)
     .map((name) => api[name]({ a: 'a', b: 'b' }).catch((error: any) => error.statusCode)))
-  t.strictSame(outcomes, [500, 500, 200, 500, 500])
+  // Before 4.7, a union does not wait for a member if a later one matches.
+  const inUnion = z.core.version.minor < 7 ? 200 : 500
+  t.strictSame(outcomes, [500, 500, inUnion, 500, 500])
   await turns()
 })
 
@@ -215,7 +217,7 @@ for (const [title, [library, schema]] of Object.entries(ASYNC_OUTPUTS)) {
   })
 }
 
-void t.test('warns at startup of an async string format, which zod never awaits', async (t) => {
+void t.test('warns at startup of an async string format', async (t) => {
   const format = z.stringFormat('free', async () => false)
   const { logs } = await serve(t, 'zod', {
     field: procedure.query({ input: z.object({ name: format }), handler: echo }),

@@ -36,7 +36,10 @@ export function needsCopy (schema: unknown): schema is ZodSchema {
   }
 }
 
-/** True for an async `z.stringFormat`. zod never awaits it, and takes its promise for `true`. */
+/**
+ * True for an async `z.stringFormat`. Before 4.7, zod takes its promise for `true`. Later versions
+ * throw in a synchronous parse, which fails the call.
+ */
 export function hasAsyncFormat (schema: unknown): boolean {
   try {
     return contains(schema, (def) => definitionsOf(def).some(({ check, fn }) =>
