@@ -10,7 +10,7 @@ import { loadCurrent, loadRelease, type Release } from './release.ts'
 // Nodes of an earlier release and of today's source share a schema.
 
 const KEEP = { messages: 2_000, ms: 600_000 }
-/** Exactly what the documentation of 0.5.0 to 1.2.0 tells operators to grant. */
+/** Exactly what the documentation of 0.5.0 to 1.2.1 tells operators to grant. */
 const GRANTS_OF_0_5_0 = `
   GRANT USAGE ON SCHEMA websock TO app_engine;
   GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA websock TO app_engine;
@@ -38,7 +38,8 @@ const RELEASED = [
   { version: '1.1.5', OLD: loadRelease(t, '44cdaf1d'), revision: 2 },
   { version: '1.1.6', OLD: loadRelease(t, 'b3501174'), revision: 2 },
   { version: '1.1.7', OLD: loadRelease(t, '37b619f4'), revision: 2 },
-  { version: '1.2.0', OLD: loadRelease(t, '710850c9'), revision: 2 }
+  { version: '1.2.0', OLD: loadRelease(t, '710850c9'), revision: 2 },
+  { version: '1.2.1', OLD: loadRelease(t, 'ae263969'), revision: 2 }
 ]
 const NEW = loadCurrent()
 

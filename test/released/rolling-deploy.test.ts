@@ -44,13 +44,14 @@ const V1_1_5 = loadRelease(t, '44cdaf1d')
 const V1_1_6 = loadRelease(t, 'b3501174')
 const V1_1_7 = loadRelease(t, '37b619f4')
 const V1_2 = loadRelease(t, '710850c9')
+const V1_2_1 = loadRelease(t, 'ae263969')
 const NEW = loadCurrent()
 const RELEASED = [
   ['0.4.0', V0_4], ['0.5.0', V0_5], ['0.6.0', V0_6], ['0.7.0', V0_7], ['1.0.0', V1_0],
   ['1.0.1', V1_0_1], ['1.0.2', V1_0_2], ['1.0.3', V1_0_3], ['1.0.4', V1_0_4], ['1.0.5', V1_0_5],
   ['1.0.6', V1_0_6], ['1.1.0', V1_1], ['1.1.1', V1_1_1], ['1.1.2', V1_1_2], ['1.1.3', V1_1_3],
   ['1.1.4', V1_1_4], ['1.1.5', V1_1_5], ['1.1.6', V1_1_6], ['1.1.7', V1_1_7],
-  ['1.2.0', V1_2]
+  ['1.2.0', V1_2], ['1.2.1', V1_2_1]
 ] as const
 const DEPLOYS = RELEASED.flatMap(([version, release]) => [
   { direction: `upgrade from ${version}`, from: release, to: NEW },
