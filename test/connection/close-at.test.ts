@@ -1,11 +1,13 @@
 // `ws.closeAt` when the system's clock jumps forward, which moves `Date.now()` and no timer.
 import { createHook } from 'node:async_hooks'
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import t, { type Test } from 'tap'
+import { typed } from '../../src/index.ts'
 import { drive } from '../../src/testing/index.ts'
 import { connect } from '../helpers/client.ts'
 import { startManual } from '../helpers/manual-link.ts'
 import { closeFrame, text, wire } from '../helpers/raw.ts'
-import { startRoute } from '../helpers/server.ts'
+import { startRoute, startUntyped } from '../helpers/server.ts'
 import { gate, turns } from '../helpers/until.ts'
 import { exactTest } from '../pubsub/frozen-clock.ts'
 
@@ -188,6 +190,42 @@ void t.test("neither do the first timers, if a task's abort listener starts them
   })
   await client.send(closeFrame(1000))
   await aborted.opened
+  t.equal(timers.pending.length, 0)
+})
+
+void t.test('nor those that a subscriber of reading:resumed starts during the close', async (t) => {
+  let ws: any
+  const { url } = await startUntyped(t, {
+    schema: { websocket: { send: typed() } },
+    websocketHandler: { init (_args, own) { ws = own }, handleInfo () {} }
+  })
+  await connect(t, url('/'))
+  const timers = new RealTimers()
+  const asked: Array<Promise<unknown>> = []
+  const startTimers = (): void => timers.record(() => {
+    ws.closeAt(Date.now() + HOUR_MS)
+    ws.postInterval('tick', HOUR_MS)
+    asked.push(ws.ask({ event: 'confirm' }, { timeoutMs: HOUR_MS }))
+  })
+  subscribe('fastify-websock:reading:resumed', startTimers)
+  t.teardown(() => unsubscribe('fastify-websock:reading:resumed', startTimers))
+  ws.pause()
+  ws.close(4000)
+  t.equal(timers.pending.length, 0)
+  await t.rejects(Promise.race([...asked, turns()]), { message: /its connection has ended/ })
+})
+
+void t.test('nor those that start while the close frame is written to a stream', async (t) => {
+  const { client, ws } = await startManual(t, {}, { handleInfo () {} })
+  const timers = new RealTimers()
+  let hasStarted = false
+  client.socket.once('data', () => timers.record(() => {
+    ws.closeAt(Date.now() + HOUR_MS)
+    ws.postInterval('tick', HOUR_MS)
+    hasStarted = true
+  }))
+  ws.close(4000)
+  t.equal(hasStarted, true)
   t.equal(timers.pending.length, 0)
 })
 

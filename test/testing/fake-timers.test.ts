@@ -1,5 +1,6 @@
 // Needs its own process: it loads the plugin again, and fakes the timers of every app.
 // `ws.closeAt` under the fake timers of node:test, whose `tick` moves `Date` before any timer runs.
+import Module from 'node:module'
 import { join } from 'node:path'
 import { mock } from 'node:test'
 import timers from 'node:timers'
@@ -37,11 +38,15 @@ async function start (t: Test, websocketHandler: Handler, plugin = websock) {
 
 /** Loads the plugin now, as an app with @fastify/autoload does when a test builds it. */
 function loadPluginAgain (): typeof websock {
-  const source = join(__dirname, '../../src')
-  for (const path of Object.keys(require.cache)) {
-    if (path.startsWith(source)) Reflect.deleteProperty(require.cache, path)
-  }
+  forgetModules('src')
   return require('../../src/index.ts').default
+}
+
+function forgetModules (folder: string): void {
+  const prefix = join(__dirname, '../..', folder)
+  for (const path of Object.keys(require.cache)) {
+    if (path.startsWith(prefix)) Reflect.deleteProperty(require.cache, path)
+  }
 }
 
 for (const [when, load] of Object.entries({ before: () => websock, after: loadPluginAgain })) {
@@ -92,19 +97,59 @@ for (const [when, load] of Object.entries({ before: () => websock, after: loadPl
   })
 }
 
+/** Sets a distant `closeAt` and replaces it, which starts and stops the check of the clock. */
+async function assertCloseAtWorks (t: Test, plugin: typeof websock): Promise<void> {
+  const { client } = await start(t, {
+    init (_args, ws) {
+      ws.closeAt(Date.now() + 60 * MINUTE_MS, 4403)
+      return ws.push('welcome')
+    },
+    handleIn: (_message, _state, ws) => ws.closeAt(Date.now(), 4000, 'expired')
+  }, plugin)
+  t.equal(await client.next(), 'welcome')
+  client.send('expire')
+  t.strictSame(await client.closed, { code: 4000, reason: 'expired' })
+}
+
+const STUB_RESULTS = { nothing: undefined, 'a number': 123, 'only unref': { unref () {} } }
+
 for (const [name, owner] of Object.entries({ globalThis, 'node:timers': timers })) {
-  void t.test(`closeAt works if the plugin was loaded under a stub on ${name}`, async (t) => {
-    mock.method(owner, 'setInterval', () => undefined)
-    const plugin = loadPluginAgain()
-    mock.reset()
-    const { client } = await start(t, {
-      init (_args, ws) {
-        ws.closeAt(Date.now() + 60 * MINUTE_MS, 4403)
-        return ws.push('welcome')
-      }
-    }, plugin)
-    t.equal(await client.next(), 'welcome')
+  for (const [result, handle] of Object.entries(STUB_RESULTS)) {
+    void t.test(`closeAt works under a stub on ${name} that returns ${result}`, async (t) => {
+      mock.method(owner, 'setInterval', () => handle)
+      const plugin = loadPluginAgain()
+      mock.reset()
+      await assertCloseAtWorks(t, plugin)
+    })
+  }
+}
+
+const MODULE_MOCKS = {
+  'is empty': {},
+  'has only setTimeout': { setTimeout },
+  'has no clearInterval': { setInterval: () => 123 },
+  'is an ES module without a default export': { __esModule: true, setInterval, clearInterval },
+  'is an ES module with only a default export': { __esModule: true, default: { setTimeout } }
+}
+
+for (const [title, exports] of Object.entries(MODULE_MOCKS)) {
+  void t.test(`closeAt works if a mock of node:timers ${title}`, async (t) => {
+    await assertCloseAtWorks(t, loadBuiltPluginWith(exports))
   })
+}
+
+/** Replaces the module, as `jest.mock` does. Only the build treats `__esModule` as tsc does. */
+function loadBuiltPluginWith (timersMock: object): typeof websock {
+  forgetModules('dist')
+  const { require: load } = Module.prototype
+  mock.method(Module.prototype, 'require', function (this: Module, id: string) {
+    return id === 'node:timers' ? timersMock : load.call(this, id)
+  })
+  try {
+    return require('../../dist/entry.js')
+  } finally {
+    mock.reset()
+  }
 }
 
 void t.test('one tick reaches closeAt without a fake Date', async (t) => {
