@@ -226,3 +226,16 @@ void t.test('warns at startup of an async string format', async (t) => {
   })
   t.strictSame(warningsOf(logs), ['field input', 'check output'])
 })
+
+void t.test('that warning names what an async string format does to a call', async (t) => {
+  const input = z.object({ name: z.stringFormat('free', async (name) => name !== 'taken') })
+  const { api, logs } = await serve(t, 'zod', {
+    claim: procedure.query({ input, handler: () => ({ statusCode: 200 }) })
+  })
+  const statuses: number[] = []
+  for (const name of ['ada', 'taken']) {
+    statuses.push((await outcomeOf(api.claim({ name }))).statusCode)
+  }
+  t.strictSame(statuses, z.core.version.minor < 7 ? [200, 200] : [500, 500])
+  t.match(logs[0]?.msg, /can fail valid calls, accept every string or end the process/)
+})
