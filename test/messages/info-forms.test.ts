@@ -136,3 +136,22 @@ void t.test('an input whose required field is renamed is transformed', async (t)
     [{ offers: [{ sku: 'a', price: 12.5 }] }]
   )
 })
+
+// tap fails a file that leaves a rejection unhandled.
+void t.test('abandons no promise of a transform in a part that an info fails', async (t) => {
+  const user = z.string().transform(() => Promise.reject(new Error('no such user')))
+  const inCatch = z.object({ by: z.object({ team: z.number(), user }).nullable().catch(null) })
+  const examples: Array<[object, object, object]> =
+    [[inCatch, { by: { team: 'none', user: 'u1' } }, { by: null }]]
+  // In earlier versions, zod's own union abandons that promise.
+  if (z.core.version.minor >= 7) {
+    const room = { type: 'room', id: 'r1' }
+    const ByUser = z.object({ type: z.literal('user'), id: user })
+    const ByRoom = z.object({ type: z.literal('room'), id: z.string() })
+    examples.push([z.union([ByUser, ByRoom]), room, room])
+  }
+  for (const [schema, info, expected] of examples) {
+    // zod 4.7 generates code only after a few parses.
+    t.strictSame(await relay(t, schema, Array(5).fill(info)), Array(5).fill(expected))
+  }
+})

@@ -13,6 +13,7 @@ const FILES = [
   'docs/validation',
   'messages/async-schemas',
   'messages/foreign-promises',
+  'messages/growth',
   'messages/info-forms',
   'messages/info-schemas',
   'messages/schema-warnings',
@@ -25,7 +26,11 @@ const FILES = [
   'procedures/schema-libraries',
   'procedures/standard-compilers',
   'procedures/unchanged-values',
-  'procedures/zod-as-declared'
+  'procedures/zod-as-declared',
+  'procedures/zod-compile',
+  'procedures/zod-depth',
+  'procedures/zod-mini',
+  'procedures/zod-recursion'
 ]
 const PRELOADS = ['./test/helpers/transpile.cjs', './test/fixtures/other-versions.cjs']
 

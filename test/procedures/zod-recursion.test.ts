@@ -1,0 +1,87 @@
+// A recursive input reuses the results of its callbacks where zod alone does, and nowhere else.
+import t from 'tap'
+import { z } from 'zod'
+import { outcomeOf, serve } from './libraries.ts'
+import { procedure } from './server.ts'
+
+const KINDS = ['and', 'or']
+const DEPTH = 12
+
+const echo = (input: unknown): unknown => input
+const skip = z.core.version.minor < 5 && 'zod reuses results only since 4.5'
+
+/** Builds the schema of a name, which calls `isAllowed` once for each parse. */
+type BuildName = (isAllowed: (name: string) => boolean) => z.ZodType
+
+const NAMES: Record<string, BuildName> = {
+  'a refinement': (isAllowed) => z.string().refine(isAllowed),
+  'an async refinement': (isAllowed) => z.string().refine(async (name) => isAllowed(name)),
+  'a transform': (isAllowed) => z.string()
+    .transform((name) => isAllowed(name) && name).pipe(z.string()),
+  'an async transform': (isAllowed) => z.string()
+    .transform(async (name) => isAllowed(name) && name).pipe(z.string())
+}
+
+const WRAPPERS: Record<string, (filter: z.ZodType) => z.ZodType> = {
+  'a recursive union': (filter) => filter,
+  'a recursive union after a preprocess': (filter) => z.preprocess(echo, filter),
+  'a recursive union after an async preprocess': (filter) =>
+    z.preprocess(async (value) => value, filter)
+}
+
+function filterWith (lastName: string): object {
+  let filter: object = { kind: 'or', name: lastName }
+  for (let level = 1; level < DEPTH; level++) filter = { kind: 'or', name: 'a', next: filter }
+  return filter
+}
+
+for (const [union, wrap] of Object.entries(WRAPPERS)) {
+  for (const [callback, buildName] of Object.entries(NAMES)) {
+    void t.test(`${callback} in ${union} runs once per member and level`, { skip }, async (t) => {
+      let runs = 0
+      const name = buildName((text) => {
+        runs++
+        return text !== 'bad'
+      })
+      const Filter: z.ZodType = z.lazy(() => wrap(z.union(KINDS.map((kind) =>
+        z.object({ kind: z.literal(kind), name, next: Filter.optional() })))))
+      const { api } = await serve(t, 'zod', {
+        search: procedure.query({ input: Filter, handler: echo })
+      })
+      for (const call of ['first call', 'second call']) {
+        runs = 0
+        t.strictSame(await api.search(filterWith('a')), filterWith('a'), call)
+        t.equal(runs, KINDS.length * DEPTH, call)
+      }
+      runs = 0
+      t.equal((await outcomeOf(api.search(filterWith('bad')))).statusCode, 400)
+      t.equal(runs, KINDS.length * DEPTH)
+    })
+  }
+}
+
+void t.test('the issue of a reused result has its own path', async (t) => {
+  const name = z.string().refine((text) => text !== 'bad')
+  const Filter: z.ZodType = z.lazy(() => z.union(KINDS.map((kind) =>
+    z.object({ kind: z.literal(kind), name, next: Filter.optional() }))))
+  const { api } = await serve(t, 'zod', {
+    search: procedure.query({ input: Filter, handler: echo })
+  })
+  const { issues } = await outcomeOf(api.search(filterWith('bad')))
+  t.strictSame(issues.map(({ path }: any) => path), [[...Array(DEPTH - 1).fill('next'), 'name']])
+})
+
+void t.test('an async transform may lead back to an enclosing value', { skip }, async (t) => {
+  const users: Record<string, object> = {
+    ann: { name: 'Ann', friends: ['bob'] },
+    bob: { name: 'Bob', friends: ['ann'] }
+  }
+  const User: z.ZodType = z.preprocess(
+    async (id: string) => users[id],
+    z.object({ name: z.string(), friends: z.array(z.lazy(() => User)) })
+  )
+  const { connectPeer } = await serve(t, 'zod', {
+    friend: procedure.query({ input: User, handler: (user) => user.friends[0].name })
+  })
+  t.hasStrict(await (await connectPeer()).ask('friend', 'ann'), { result: 'Bob' })
+})
