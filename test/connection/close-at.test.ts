@@ -5,7 +5,7 @@ import t, { type Test } from 'tap'
 import { typed } from '../../src/index.ts'
 import { drive } from '../../src/testing/index.ts'
 import { connect } from '../helpers/client.ts'
-import { startManual } from '../helpers/manual-link.ts'
+import { connectManually, startManual, type ManualClient } from '../helpers/manual-link.ts'
 import { closeFrame, text, wire } from '../helpers/raw.ts'
 import { startRoute, startUntyped } from '../helpers/server.ts'
 import { gate, turns } from '../helpers/until.ts'
@@ -193,41 +193,37 @@ void t.test("neither do the first timers, if a task's abort listener starts them
   t.equal(timers.pending.length, 0)
 })
 
-void t.test('nor those that a subscriber of reading:resumed starts during the close', async (t) => {
-  let ws: any
-  const { url } = await startUntyped(t, {
-    schema: { websocket: { send: typed() } },
-    websocketHandler: { init (_args, own) { ws = own }, handleInfo () {} }
-  })
-  await connect(t, url('/'))
-  const timers = new RealTimers()
-  const asked: Array<Promise<unknown>> = []
-  const startTimers = (): void => timers.record(() => {
-    ws.closeAt(Date.now() + HOUR_MS)
-    ws.postInterval('tick', HOUR_MS)
-    asked.push(ws.ask({ event: 'confirm' }, { timeoutMs: HOUR_MS }))
-  })
-  subscribe('fastify-websock:reading:resumed', startTimers)
-  t.teardown(() => unsubscribe('fastify-websock:reading:resumed', startTimers))
-  ws.pause()
-  ws.close(4000)
-  t.equal(timers.pending.length, 0)
-  await t.rejects(Promise.race([...asked, turns()]), { message: /its connection has ended/ })
-})
+/** Each makes the close of a connection call a listener. */
+const LISTENERS: Record<string, (t: Test, client: ManualClient, listener: () => void) => void> = {
+  'a subscriber of reading:resumed' (t, _client, listener) {
+    subscribe('fastify-websock:reading:resumed', listener)
+    t.teardown(() => unsubscribe('fastify-websock:reading:resumed', listener))
+  },
+  'a stream that receives the close frame' (_t, client, listener) {
+    client.socket.once('data', listener)
+  }
+}
 
-void t.test('nor those that start while the close frame is written to a stream', async (t) => {
-  const { client, ws } = await startManual(t, {}, { handleInfo () {} })
-  const timers = new RealTimers()
-  let hasStarted = false
-  client.socket.once('data', () => timers.record(() => {
-    ws.closeAt(Date.now() + HOUR_MS)
-    ws.postInterval('tick', HOUR_MS)
-    hasStarted = true
-  }))
-  ws.close(4000)
-  t.equal(hasStarted, true)
-  t.equal(timers.pending.length, 0)
-})
+for (const [title, listen] of Object.entries(LISTENERS)) {
+  void t.test(`nor those that ${title} starts during the close`, async (t) => {
+    let ws: any
+    const { app } = await startUntyped(t, {
+      schema: { websocket: { send: typed() } },
+      websocketHandler: { init (_args, own) { ws = own }, handleInfo () {} }
+    })
+    const timers = new RealTimers()
+    const asked: Array<Promise<unknown>> = []
+    listen(t, await connectManually(t, app), () => timers.record(() => {
+      ws.closeAt(Date.now() + HOUR_MS)
+      ws.postInterval('tick', HOUR_MS)
+      asked.push(ws.ask({ event: 'confirm' }, { timeoutMs: HOUR_MS }))
+    }))
+    ws.pause()
+    ws.close(4000)
+    t.equal(timers.pending.length, 0)
+    await t.rejects(Promise.race([...asked, turns()]), { message: /its connection has ended/ })
+  })
+}
 
 exactTest('a lease that a task renews survives a step of the clock', async (t, clock) => {
   const heartbeat = { heartbeatIntervalMs: 5_000, heartbeatTimeoutMs: MINUTE_MS }

@@ -33,14 +33,15 @@ const REST_MARGIN = 1.25
  * so the time and memory grow with the cube of the depth.
  */
 const COSTLY = new Set([
-  // The info is also parsed in the form that it does not have, to find out whether it needs its
-  // transforms. With `catch` or a plain union, that parse cannot stop at its first issue.
+  // A trial parses the info as an input, to find out whether it needs its transforms. With `catch`
+  // or a plain union in a field, that trial cannot stop at its first issue.
   'dates and catch: valid info',
-  'dates and catch: valid info in its JSON form',
-  'dates and catch: invalid info in its JSON form',
-  // The app's validator also gets an invalid info as an input, and collects all issues.
-  'dates and catch: invalid info',
-  'z.discriminatedUnion with dates: invalid info'
+  // The app's validator gets these infos with both sides of the schema, and collects all issues.
+  ...['dates and catch', 'z.discriminatedUnion with dates'].flatMap((name) => [
+    `${name}: invalid info`,
+    `${name}: valid info in its JSON form`,
+    `${name}: invalid info in its JSON form`
+  ])
 ])
 
 /** The form of the dates in each place, and the part of a REST route that it is compared with. */

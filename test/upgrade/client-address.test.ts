@@ -83,3 +83,16 @@ void t.test('a route with `websocket: true` has the address when its socket clos
   await until(() => addresses.length > 0)
   t.strictSame(addresses, [ADDRESS])
 })
+
+void t.test("the app's own getter of the address may depend on a hook", async (t) => {
+  const { url } = await startServer(t, (app) => {
+    app.server.on('connection', (socket) => Object.defineProperty(socket, 'remoteAddress', {
+      get () { return this.proxyHeader.source }
+    }))
+    app.addHook('onRequest', async ({ socket }) => {
+      Object.assign(socket, { proxyHeader: { source: '192.0.2.9' } })
+    })
+    app.get('/', { websocketHandler: { init: ({ request }, ws) => ws.push(request.ip) } })
+  })
+  t.equal(await (await connect(t, url('/'))).next(), '192.0.2.9')
+})

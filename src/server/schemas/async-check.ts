@@ -3,7 +3,6 @@ import type { MessageCompilers } from './compilers.ts'
 import { withDeclaredSchema } from './zod/declared-schema.ts'
 import { needsCopy } from './zod/zod-callbacks.ts'
 import { buildZodRun, Thrown } from './zod/zod-run.ts'
-import { buildStandIn, type ZodSchema } from './zod/zod.ts'
 
 /** The function with which zod or valibot parses a value. Its outcome is the library's own. */
 type Run = (input: never, context: never) => unknown
@@ -92,5 +91,10 @@ function findIntercept (schema: object): Intercept | undefined {
     })
   }
   if (!needsCopy(schema)) return undefined
-  return (wrap) => buildStandIn(schema, wrap(buildZodRun(schema)) as ZodSchema['_zod']['run'])
+  return (wrap) => {
+    const { def, constr: Schema } = schema._zod
+    const standIn = new Schema(def)
+    Object.assign(standIn._zod, { run: wrap(buildZodRun(schema)), parent: schema })
+    return standIn
+  }
 }
