@@ -71,7 +71,24 @@ void t.test('the issue of a reused result has its own path', async (t) => {
   t.strictSame(issues.map(({ path }: any) => path), [[...Array(DEPTH - 1).fill('next'), 'name']])
 })
 
-void t.test('an async transform may lead back to an enclosing value', { skip }, async (t) => {
+void t.test('members may share an async array, and have an async catchall', async (t) => {
+  const name = z.string().refine(async (text) => text !== 'bad')
+  const children = z.array(z.lazy(() => Filter))
+  const Filter: z.ZodType = z.union(KINDS.map((kind) => z
+    .object({ kind: z.literal(kind), name, children })
+    .catchall(z.string().transform(async (text) => text.toUpperCase()))
+    .transform((filter) => ({ ...filter, isParsed: true }))))
+  const { api } = await serve(t, 'zod', {
+    search: procedure.query({ input: Filter, handler: echo })
+  })
+  const nest = (depth: number, fields: object, lastName = 'a'): object => depth === 0
+    ? { kind: 'or', name: lastName, children: [], ...fields }
+    : { kind: 'or', name: 'a', children: [nest(depth - 1, fields, lastName)], ...fields }
+  t.strictSame(await api.search(nest(3, { tag: 'new' })), nest(3, { tag: 'NEW', isParsed: true }))
+  t.equal((await outcomeOf(api.search(nest(3, { tag: 'new' }, 'bad')))).statusCode, 400)
+})
+
+void t.test('an async transform may lead back to an enclosing array', { skip }, async (t) => {
   const users: Record<string, object> = {
     ann: { name: 'Ann', friends: ['bob'] },
     bob: { name: 'Bob', friends: ['ann'] }

@@ -1,3 +1,4 @@
+import { isObject } from '../../../wire/objects.ts'
 import { getOrAdd } from '../../maps.ts'
 import { parseOf, withRun, type ZodPayload, type ZodSchema } from './zod.ts'
 
@@ -7,8 +8,13 @@ import { parseOf, withRun, type ZodPayload, type ZodSchema } from './zod.ts'
  * before zod sees their object, so it has to reuse their outcomes itself.
  */
 
-/** What the fields of an object that have callbacks have returned. Each may be a promise. */
-export type Outcomes = readonly ZodPayload[]
+type Run = ZodSchema['_zod']['run']
+
+/** The types whose results zod reuses. */
+const CONTAINERS = new Set(['object', 'array', 'tuple', 'record', 'map', 'set'])
+
+/** What a container, or an object's fields with callbacks, have returned. Each may be a promise. */
+export type Outcomes = ZodPayload[]
 
 export interface VisitContext {
   readonly visits: Visits
@@ -21,7 +27,7 @@ interface Visit {
   readonly latePipes: number
 }
 
-/** The values that recursive object schemas have visited in one parse. */
+/** The values that recursive schemas have visited in one parse. */
 export class Visits {
   /** True once the parse has returned, and so only continues after a promise. */
   isLate = false
@@ -49,6 +55,31 @@ export function countLatePipe (out: ZodSchema): ZodSchema {
     const { visits, latePipes } = context as VisitContext
     return out._zod.run(payload, visits.isLate ? { ...context, latePipes: latePipes + 1 } : context)
   })
+}
+
+/**
+ * True for a container of zod 4.5 or 4.6. These take a value whose first visit is still pending for
+ * a reference cycle, and then skip its issues or throw.
+ */
+export function mistakesPendingVisit ({ _zod: { def, version } }: ZodSchema): boolean {
+  return CONTAINERS.has(def.type) && [5, 6].includes(version.minor)
+}
+
+/** Delays each further visit of a value until the first has finished, as zod 4.7 does. */
+export function awaitFirstVisit (schema: ZodSchema, run: Run): Run {
+  return (payload, context) => {
+    const { value } = payload
+    if (!isObject(value)) return run(payload, context)
+    const { visits, latePipes } = context as VisitContext
+    const first = visits.find(schema, value, latePipes)?.[0]
+    if (first instanceof Promise) return first.then(() => run(payload, context)) as never
+    const outcome = run(payload, context)
+    // Without that key, zod reuses nothing, and the visits can run concurrently.
+    if (outcome instanceof Promise && '~memo' in context) {
+      visits.add(schema, value, { outcomes: [outcome], latePipes })
+    }
+    return outcome
+  }
 }
 
 /**
