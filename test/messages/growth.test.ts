@@ -61,18 +61,30 @@ type Pass = (value: object) => Promise<boolean>
 type Values = Omit<FilterSpec, 'depth'>
 
 let work = 0
+/** True from a callback or a read of the value until the end of that synchronous run. */
+let isAtWork = false
+
+function countStep (): void {
+  work++
+  if (isAtWork) return
+  isAtWork = true
+  queueMicrotask(() => { isAtWork = false })
+}
 
 function isName (): boolean {
-  work++
+  countStep()
   return true
 }
 
-/** Our code looks schemas up in maps, and zod copies the path of an issue with `slice`. */
+/**
+ * Our code looks schemas up in maps, and zod copies the path of an issue with `slice`. The test
+ * runner and the sockets use both at varying times, so only the reads beside a step count.
+ */
 function countReads (t: Test): void {
   for (const [owner, name] of [[Map.prototype, 'get'], [Array.prototype, 'slice']] as const) {
     const read = Reflect.get(owner, name)
     Reflect.set(owner, name, function (this: unknown, ...args: unknown[]) {
-      work++
+      if (isAtWork) work++
       return Reflect.apply(read, this, args)
     })
     t.teardown(() => { Reflect.set(owner, name, read) })
@@ -120,8 +132,9 @@ async function measureGrowth (pass: Pass, values: Values, depth: number): Promis
 }
 
 async function measureWork (pass: Pass, values: Values, depth: number): Promise<number> {
-  const value = buildFilter(randomFrom(FUZZ_SEED), { ...values, depth }, () => { work++ })
-  // The first runs compile code, and a timer of the test runner may add reads to any other.
+  const value = buildFilter(randomFrom(FUZZ_SEED), { ...values, depth }, countStep)
+  // The first runs also compile code and fill caches. The fields of only the first 20 values of an
+  // ArkType schema are searched, so there must be no more runs than that for one place.
   let least = Infinity
   for (let run = 0; run < 3; run++) {
     const before = work
