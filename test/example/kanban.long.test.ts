@@ -135,6 +135,9 @@ void t.test('the kanban board', { skip, timeout: 280_000 }, async (t) => {
   })
 
   await t.test('after a hard cut, keeps the draft and shows the conflict', async (t) => {
+    // If the network returned just after a WebSocket had failed, the page would fall back to long
+    // polling. The next step needs a WebSocket.
+    await bob.page.route('**/ws/kanban*', (route) => route.abort())
     bob.network.disconnect()
     await bob.shows(t, '.board > .notice', STALE)
     await bob.shows(t, 'dialog .notice', ['Reconnecting. Your draft is kept.'])
