@@ -85,9 +85,10 @@ export function awaitFirstVisit (schema: ZodSchema, run: Run): Run {
 /**
  * True if zod reuses its result when an object with these fields meets a value again.
  *
- * Versions before 4.5 and `zod/mini` reuse nothing, so a callback may change its value. A search
- * for recursion would also expand a `z.lazy` that never ends. So this asks zod, by parsing one
- * value twice with fields that do nothing.
+ * Versions before 4.5 reuse nothing, so a callback may change its value. Neither does `zod/mini`,
+ * until classic zod has created an object or another container. A search for recursion would also
+ * expand a `z.lazy` that never ends. So this asks zod, by parsing one value twice with fields that
+ * do nothing.
  */
 export function isMemoized (
   { _zod: { constr: Schema } }: ZodSchema, fields: ReadonlyArray<readonly [string, ZodSchema]>
