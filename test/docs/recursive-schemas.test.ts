@@ -150,7 +150,7 @@ void t.test('validates only its first call with the printed `handleInvalid`', as
   t.equal(validated.length, 1)
 })
 
-void t.test('the client then reconnects, and does not retry the invalid call', async (t) => {
+void t.test('the client then rejects the call despite `retry`, and reconnects', async (t) => {
   const { url, validated } = await startApp(t, addPrintedRoute)
   const client = connectClient(url('/comments'), { WebSocket })
   t.teardown(() => client.close())
