@@ -1,34 +1,19 @@
-import { setImmediate as turn } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
-import type * as Client from '../../../src/client/index.ts'
-import { randomFrom, type Random } from '../../helpers/random.ts'
-import type { Release } from '../release.ts'
+import { randomFrom } from '../../helpers/random.ts'
+import type { Libraries } from '../baseline.ts'
+import { generateProcedureProgram, type ProcedureProgram } from './procedure-programs.ts'
+import { runProgram, type Trace } from './procedures.ts'
 
-/** The server and the client that a program runs on. They may be of different versions. */
-export interface Libraries {
-  readonly server: Release
-  readonly client: typeof Client
-}
-
-/** What a program has observed, one event a line. */
-export type Trace = readonly string[]
-
-/** A family of programs. A program is JSON, and stays valid without any item of its arrays. */
-export interface Family<Program> {
-  readonly generate: (random: Random) => Program
-  readonly run: (program: Program, libraries: Libraries) => Promise<Trace>
-}
-
-export interface Difference<Program> {
+export interface Difference {
   /** The seed of the program before it was shrunk. */
   readonly seed: number
-  readonly program: Program
-  readonly released: Trace
+  readonly program: ProcedureProgram
+  readonly baseline: Trace
   readonly current: Trace
 }
 
 export interface Comparison {
-  readonly released: Libraries
+  readonly baseline: Libraries
   readonly current: Libraries
   /** The seed of the first program. Each further program has the next one. */
   readonly seed: number
@@ -37,34 +22,32 @@ export interface Comparison {
   readonly maxDifferences: number
 }
 
-export interface Findings<Program> {
-  readonly differences: ReadonlyArray<Difference<Program>>
+export interface Findings {
+  readonly differences: readonly Difference[]
   /** How many programs had traces that differed once, but not when they were repeated. */
   readonly unstable: number
 }
 
 /** Runs random programs on both sides, and shrinks each one whose traces differ. */
-export async function compare<Program> (
-  family: Family<Program>, comparison: Comparison
-): Promise<Findings<Program>> {
-  const differences: Array<Difference<Program>> = []
+export async function compare (comparison: Comparison): Promise<Findings> {
+  const differences: Difference[] = []
   let unstable = 0
 
   /** Returns the traces if they differ in the same way twice. */
-  async function findTraces (program: Program) {
+  async function findTraces (program: ProcedureProgram) {
     const runBoth = async () => ({
-      released: await family.run(program, comparison.released),
-      current: await family.run(program, comparison.current)
+      baseline: await runProgram(program, comparison.baseline),
+      current: await runProgram(program, comparison.current)
     })
     const traces = await runBoth()
-    if (isDeepStrictEqual(traces.released, traces.current)) return undefined
+    if (isDeepStrictEqual(traces.baseline, traces.current)) return undefined
     if (isDeepStrictEqual(await runBoth(), traces)) return traces
     unstable++
     return undefined
   }
 
-  async function shrink (difference: Difference<Program>): Promise<Difference<Program>> {
-    for (const program of simplify(difference.program) as Iterable<Program>) {
+  async function shrink (difference: Difference): Promise<Difference> {
+    for (const program of simplify(difference.program) as Iterable<ProcedureProgram>) {
       const traces = await findTraces(program)
       if (traces !== undefined) return await shrink({ seed: difference.seed, program, ...traces })
     }
@@ -72,7 +55,7 @@ export async function compare<Program> (
   }
 
   for (let seed = comparison.seed; seed < comparison.seed + comparison.programs; seed++) {
-    const program = family.generate(randomFrom(seed))
+    const program = generateProcedureProgram(randomFrom(seed))
     const traces = await findTraces(program)
     if (traces !== undefined) differences.push(await shrink({ seed, program, ...traces }))
     if (differences.length === comparison.maxDifferences) break
@@ -96,31 +79,4 @@ function * simplify (value: unknown): Generator<unknown> {
       for (const smaller of simplify(field)) yield { ...value, [key]: smaller }
     }
   }
-}
-
-/** Picks a key, with a probability that is proportional to its weight. */
-export function pickWeighted<Key extends string> (
-  random: Random, weights: Readonly<Partial<Record<Key, number>>>
-): Key {
-  const entries = Object.entries(weights) as Array<[Key, number]>
-  const keys = entries.flatMap(([key, weight]) => Array<Key>(weight).fill(key))
-  return keys[random(keys.length)]!
-}
-
-/** Waits until every handler has finished or blocked, and its messages have crossed the socket. */
-export async function settle (): Promise<void> {
-  for (let turns = 0; turns < 40; turns++) await turn()
-}
-
-/** Creates a logger that reports errors. A later version may add warnings. */
-export function reportErrors (report: (text: string) => void) {
-  function write (line: string): void {
-    const { msg, err } = JSON.parse(line)
-    report(`${msg} ${err?.code ?? ''}`)
-  }
-  return { level: 'error', stream: { write } }
-}
-
-export function fail (statusCode?: number): never {
-  throw Object.assign(new Error('failed on purpose'), { statusCode })
 }

@@ -1,6 +1,5 @@
 // Programs in which two clients call procedures. Each call has a script for its handler.
 import { pick, type Random } from '../../helpers/random.ts'
-import { pickWeighted } from './compare.ts'
 
 export const TOPICS = ['a', 'b']
 
@@ -77,6 +76,7 @@ export type Step = { readonly settles: boolean } & (
   | { readonly type: 'elapse', readonly ms: number }
 )
 
+/** A program is JSON, and stays valid without any item of its arrays. */
 export interface ProcedureProgram {
   readonly closedBy: 'client' | 'server'
   readonly steps: readonly Step[]
@@ -134,4 +134,13 @@ function generateActions (
 ): Action[] {
   return Array.from({ length: random(5) }, () =>
     ({ name: pickWeighted(random, weights), topic: pick(random, TOPICS) }))
+}
+
+/** Picks a key, with a probability that is proportional to its weight. */
+function pickWeighted<Key extends string> (
+  random: Random, weights: Readonly<Partial<Record<Key, number>>>
+): Key {
+  const entries = Object.entries(weights) as Array<[Key, number]>
+  const keys = entries.flatMap(([key, weight]) => Array<Key>(weight).fill(key))
+  return keys[random(keys.length)]!
 }

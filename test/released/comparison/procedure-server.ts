@@ -2,8 +2,7 @@ import { setImmediate as turn } from 'node:timers/promises'
 import Fastify, { type FastifyInstance } from 'fastify'
 import type { KeptTopic } from '../../../src/index.ts'
 import { gate } from '../../helpers/until.ts'
-import type { Release } from '../release.ts'
-import { fail, reportErrors } from './compare.ts'
+import type { ServerLibrary } from '../baseline.ts'
 import type { Action, CallStep, ServerStep } from './procedure-programs.ts'
 
 /** Records an event. Only the events of one subject are compared in their order. */
@@ -19,14 +18,14 @@ const VALIDATED = {
 /** A server whose procedures follow the scripts of a program. */
 export class ProcedureServer {
   readonly app: FastifyInstance
-  readonly #release: Release
+  readonly #library: ServerLibrary
   readonly #calls: ReadonlyMap<number, CallStep>
   readonly #report: Report
   /** What the action `block` waits for. */
   #gate = gate()
 
-  constructor (release: Release, calls: readonly CallStep[], report: Report) {
-    this.#release = release
+  constructor (library: ServerLibrary, calls: readonly CallStep[], report: Report) {
+    this.#library = library
     this.#calls = new Map(calls.map((call) => [call.id, call]))
     this.#report = report
     this.app = Fastify({ logger: reportErrors((text) => report(`logged ${text}`, 'once')) })
@@ -34,7 +33,7 @@ export class ProcedureServer {
 
   /** Returns the URL of the route, to which a client appends its name. */
   async start (): Promise<string> {
-    const { default: websock, typed } = this.#release
+    const { default: websock, typed } = this.#library
     await this.app.register(websock, { drain: { batchIntervalMs: 0 } })
     this.app.get('/:name', {
       schema: { websocket: { send: typed() } },
@@ -72,7 +71,7 @@ export class ProcedureServer {
   }
 
   #defineProcedures (): object {
-    const { createProcedure, typed } = this.#release
+    const { createProcedure, typed } = this.#library
     const input = typed<Input>()
     const procedure: any = createProcedure()
       .errors({ DECLARED: typed() })
@@ -149,8 +148,21 @@ export class ProcedureServer {
   }
 
   #kept (topic: string): KeptTopic<object> {
-    return this.#release.topic<{ Message: object }>(`kept ${topic}`, {
+    return this.#library.topic<{ Message: object }>(`kept ${topic}`, {
       keep: { messages: 3, ms: 3_600_000 }
     })
   }
+}
+
+/** Creates a logger that reports errors. A later version may add warnings. */
+function reportErrors (report: (text: string) => void) {
+  function write (line: string): void {
+    const { msg, err } = JSON.parse(line)
+    report(`${msg} ${err?.code ?? ''}`)
+  }
+  return { level: 'error', stream: { write } }
+}
+
+function fail (statusCode?: number): never {
+  throw Object.assign(new Error('failed on purpose'), { statusCode })
 }

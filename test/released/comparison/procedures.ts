@@ -1,18 +1,21 @@
 // Runs a program with the real client, over real sockets and on a fake clock.
 import { mock } from 'node:test'
+import { setImmediate as turn } from 'node:timers/promises'
 import { inspect } from 'node:util'
 import { WebSocket } from 'ws'
-import { settle, type Family, type Libraries, type Trace } from './compare.ts'
+import type { Libraries } from '../baseline.ts'
 import {
-  generateProcedureProgram, TOPICS, VALUES, type CallStep, type ProcedureProgram, type Step
+  TOPICS, VALUES, type CallStep, type ProcedureProgram, type Step
 } from './procedure-programs.ts'
 import { ProcedureServer, type Report } from './procedure-server.ts'
 
 const CLOCK_STEP_MS = 1_000
 
-export const PROCEDURES: Family<ProcedureProgram> = { generate: generateProcedureProgram, run }
+/** What a program has observed, one event a line. */
+export type Trace = readonly string[]
 
-async function run (program: ProcedureProgram, libraries: Libraries): Promise<Trace> {
+/** The server and the client of `libraries` may be of different versions. */
+export async function runProgram (program: ProcedureProgram, libraries: Libraries): Promise<Trace> {
   const recorder = new Recorder()
   const calls = program.steps.filter((step) => step.type === 'call')
   const server = new ProcedureServer(libraries.server, calls, recorder.report)
@@ -78,6 +81,11 @@ async function elapse (ms: number): Promise<void> {
     await settle()
     mock.timers.tick(CLOCK_STEP_MS)
   }
+}
+
+/** Waits until every handler has finished or blocked, and its messages have crossed the socket. */
+async function settle (): Promise<void> {
+  for (let turns = 0; turns < 40; turns++) await turn()
 }
 
 /** A client, which reports everything that an application can see of it. */

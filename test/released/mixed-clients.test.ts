@@ -1,0 +1,78 @@
+// The client of one version uses the server of the other. mixed-nodes.test.ts covers joins.
+import t, { type Test } from 'tap'
+import { WebSocket } from 'ws'
+import { gate, until } from '../helpers/until.ts'
+import type { ServerLibrary } from './baseline.ts'
+import { createNode, listen, loadDirections } from './nodes.ts'
+
+for (const { direction, from: { client: library }, to } of loadDirections(t)) {
+  const transports = { WebSocket, 'long polling': library.PollingWebSocket }
+  for (const [transport, WebSocket] of Object.entries(transports)) {
+    void t.test(`calls and streams ${direction}, over ${transport}`, async (t) => {
+      const { url, problems } = await startServer(t, to.server)
+      const client = library.connect<any>(url, { WebSocket, ping: true })
+      t.teardown(() => client.close())
+      const api: any = library.createApi(client)
+
+      t.strictSame(await api.echo({ at: new Date(0) }), { at: new Date(0) })
+      await t.rejects(api.fail(), { code: 'TAKEN', data: { by: 'ann' } })
+      const numbers: unknown[] = []
+      for await (const n of library.readStream(api.count, undefined, { window: 1 })) numbers.push(n)
+      t.strictSame(numbers, [1, 2, 3])
+      t.strictSame(problems, [])
+    })
+  }
+
+  void t.test(`a handover ${direction} loses no message`, async (t) => {
+    const before = await startServer(t, to.server)
+    const after = await startServer(t, to.server)
+    after.handlers.open()
+    const urls = [before.url, after.url]
+    const echoes: unknown[] = []
+    const client = library.connect<any>(() => urls.shift()!, {
+      WebSocket, handover: true, firstWaitMs: 5, onMessage: (message) => echoes.push(message)
+    })
+    t.teardown(() => client.close())
+    for (const n of [1, 2, 3]) client.send(n)
+    await until(() => before.app.websock.stats().routes['/']?.messagesReceived === 3)
+
+    const draining = before.app.websock.drain()
+    client.send(4)
+    before.handlers.open()
+    await draining
+    client.send(5)
+
+    await until(() => echoes.length >= 5)
+    t.strictSame(echoes, [1, 2, 3, 4, 5])
+    t.strictSame([...before.problems, ...after.problems], [])
+  })
+}
+
+/** Starts a server with procedures. It echoes each other message, once `handlers` is open. */
+async function startServer (t: Test, library: ServerLibrary) {
+  const { createProcedure, typed } = library
+  const { app, problems } = await createNode(t, library, {
+    longPolling: true, shutdownMessages: 'finish', terminateTimeoutMs: 60_000
+  })
+  const handlers = gate()
+  t.teardown(handlers.open)
+  const procedure = createProcedure()
+  app.get('/', {
+    schema: { websocket: { receive: typed<number>(), send: typed<number>() } },
+    websocketHandler: {
+      async handleIn (n, _state, ws) {
+        await handlers.opened
+        return ws.push(n)
+      },
+      procedures: {
+        echo: procedure.query({ input: typed<object>(), handler: (input) => input }),
+        fail: procedure.mutation({
+          errors: { TAKEN: typed<{ by: string }>() },
+          handler (_input, call) { throw call.error('TAKEN', { by: 'ann' }) }
+        }),
+        count: procedure.stream({ async * handler () { yield * [1, 2, 3] } })
+      }
+    }
+  })
+  return { app, url: await listen(app), handlers, problems }
+}
