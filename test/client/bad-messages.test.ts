@@ -1,18 +1,19 @@
 // A message that makes the server close the connection must not fail other requests.
 import t from 'tap'
-import { join, type RequestOptions } from '../../src/client/index.ts'
+import type { RequestOptions } from '../../src/client/index.ts'
 import { typed } from '../../src/index.ts'
 import { startUntyped } from '../helpers/server.ts'
 import { connect } from './helpers.ts'
+import { watchCards } from './procedure-simulation.ts'
 import {
-  acknowledge, RECONNECT_MS, simulate, track,
+  acknowledge, RECONNECT_MS, simulate, textOf, track,
   type FakeSocket, type Fields, type Outcome, type Simulation
 } from './simulation.ts'
 
 /** A server that closes with this code for a message whose text starts with "bad". */
 function closeForBad (code: number) {
   return (message: Fields, socket: FakeSocket): void => {
-    if (String(message['text']).startsWith('bad')) socket.drop(code)
+    if (String(textOf(message)).startsWith('bad')) socket.drop(code)
     else acknowledge(message, socket)
   }
 }
@@ -200,7 +201,7 @@ void t.test('ends an oversized join, and keeps the other joins and requests', as
   const sim = await simulate(t, {}, closeForBad(1009))
   const events: string[] = []
   for (const text of ['bad', 'room']) {
-    join(sim.client, { event: 'open', text }, {
+    watchCards(sim.client, { text }, {
       onJoin: () => events.push(`${text} joined`),
       onError: ({ code }) => events.push(`${text} ${code}`)
     })
@@ -214,7 +215,7 @@ void t.test('ends an oversized join, and keeps the other joins and requests', as
 void t.test('waits for the replies to joins before it resends a request', async (t) => {
   const sim = await simulate(t, {}, closeForBad(1009))
   const errors: unknown[] = []
-  join(sim.client, { event: 'open', text: 'room' }, { onError: (error) => errors.push(error) })
+  watchCards(sim.client, { text: 'room' }, { onError: (error) => errors.push(error) })
   await sim.settle()
   const [bad, good] = ['bad', 'good'].map((text) => say(sim, text))
   await sim.clock.advance(2 * RECONNECT_MS)

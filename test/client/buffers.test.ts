@@ -4,9 +4,10 @@ import type { AddressInfo } from 'node:net'
 import { Decoder, Encoder } from '@msgpack/msgpack'
 import t, { type Test } from 'tap'
 import { WebSocket, WebSocketServer } from 'ws'
-import { connect, join, type Client, type Codec } from '../../src/client/index.ts'
+import { connect, type Client, type Codec } from '../../src/client/index.ts'
 import { KIB, MIB, retainedBy } from '../helpers/memory.ts'
 import { until } from '../helpers/until.ts'
+import { watchCards } from './procedure-simulation.ts'
 import { simulate, track, type Fields, type Options } from './simulation.ts'
 
 type Untyped = Client<{ send: unknown, receive: unknown }>
@@ -81,15 +82,16 @@ void t.test('a codec may reuse its output buffer for retried requests', async (t
   t.strictSame(frames.map((frame) => decode(frame)['n']), [1, 2, 1, 2])
 })
 
-void t.test('the caller may reuse a buffer that is nested in a join request', async (t) => {
+void t.test('the caller may reuse a buffer that is nested in the input of a join', async (t) => {
   const { client, frames, disconnect } = await connectRecorded(t, reusingCodec())
   const key = Buffer.from([1, 2])
-  join(client, { event: 'open', rooms: [{ key }] })
+  watchCards(client, { rooms: [{ key }] })
   key.fill(0)
   await until(() => frames.length === 1)
   disconnect()
   await until(() => frames.length === 2)
-  t.strictSame(frames.map((frame) => [...decode(frame)['rooms'][0].key]), [[1, 2], [1, 2]])
+  const keys = frames.map((frame) => [...decode(frame)['input'].rooms[0].key])
+  t.strictSame(keys, [[1, 2], [1, 2]])
 })
 
 void t.test('queue.maxBytes bounds memory for small views of large buffers', async (t) => {

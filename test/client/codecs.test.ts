@@ -70,8 +70,8 @@ void t.test('throws for a message that JSON cannot represent, and sends nothing'
   circular['self'] = circular
   const bytes = new Uint8Array(2)
   const invalid = [
-    circular, undefined, bytes, bytes.buffer, new Blob(['x']), new Map([[1, 2]]),
-    Promise.resolve({})
+    circular, undefined, bytes, bytes.buffer, Buffer.of(1, 2), new Blob(['x']),
+    new Map([[1, 2]]), Promise.resolve({})
   ]
   for (const status of ['connecting', 'open']) {
     t.equal(sim.status, status)
@@ -82,12 +82,10 @@ void t.test('throws for a message that JSON cannot represent, and sends nothing'
   t.strictSame(sim.socket.sent, [])
 })
 
-void t.test('sends a Buffer in its toJSON form', async (t) => {
-  const sim = new Simulation(t)
-  await sim.settle()
-  sim.client.send(Buffer.of(1, 2))
-  await sim.settle()
-  t.strictSame(sim.socket.sent, [{ type: 'Buffer', data: [1, 2] }])
+void t.test('sends a Buffer inside a message in its toJSON form', async (t) => {
+  const sim = await simulate(t)
+  sim.client.send({ bytes: Buffer.of(1, 2) })
+  t.strictSame(sim.socket.sent, [{ bytes: { type: 'Buffer', data: [1, 2] } }])
 })
 
 void t.test('throws when the codec returns nothing', async (t) => {

@@ -1,7 +1,8 @@
 // The message of a ClientError names its cause, and gives only advice that can help.
 import t from 'tap'
-import { createApi, join, readStream, type ClientError } from '../../src/client/index.ts'
+import { createApi, readStream, type ClientError } from '../../src/client/index.ts'
 import { connect } from './helpers.ts'
+import { watchCards } from './procedure-simulation.ts'
 import { simulate, Simulation, track } from './simulation.ts'
 
 void t.test('a request that was never sent says that the client is not connected', async (t) => {
@@ -81,7 +82,7 @@ void t.test('requests and joins of a closed client say why it was closed', async
   const errors: Error[] = []
   const collect = (error: Error): void => { errors.push(error) }
   sim.client.request({}, { retry: true }).catch(collect)
-  join(sim.client, { event: 'open' }, { onError: collect })
+  watchCards(sim.client, undefined, { onError: collect })
   await sim.reconnect(4401, 'unauthorized')
   await sim.client.request({}).catch(collect)
 

@@ -1,6 +1,7 @@
 // A call during a long backoff adds an attempt to connect, and changes nothing else.
 import t, { type Test } from 'tap'
-import { connect, createApi, join, readStream, type Client } from '../../src/client/index.ts'
+import { connect, createApi, readStream, type Client } from '../../src/client/index.ts'
+import { watchCards } from './procedure-simulation.ts'
 import {
   acknowledge, FakeClock, FakeSocket, replace, simulate, track, type Options, type Simulation
 } from './simulation.ts'
@@ -31,7 +32,7 @@ const CALLS: Record<string, (client: any) => unknown> = {
   request: (client) => track(client.request({})),
   query: (client) => track((createApi(client) as any).count()),
   stream: (client) => track(readStream((createApi(client) as any).words, undefined).next()),
-  join: (client) => join(client, { event: 'open' } as never, {})
+  join: (client) => watchCards(client)
 }
 
 for (const [kind, call] of Object.entries(CALLS)) {
@@ -86,7 +87,7 @@ void t.test('extra attempts are 5 s apart, and leave the backoff and giveUp alon
 void t.test('resends, rejoins, one-way messages and refused calls add no attempt', async (t) => {
   const sim = await simulate(t, { ...DEFAULT_BACKOFF, queue: { maxMessages: 1 } })
   track(sim.client.request({}, { retry: true }))
-  join(sim.client, { event: 'open' }, {})
+  watchCards(sim.client)
   await sim.settle()
   sim.isReachable = false
   sim.socket.drop()

@@ -4,11 +4,15 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import { WebSocket } from 'ws'
-import { connect, join, type Client, type Subscription } from '../../src/client/index.ts'
-import { topic, typed } from '../../src/index.ts'
+import {
+  connect, createApi, joinRoom, type Client, type Subscription
+} from '../../src/client/index.ts'
+import {
+  createProcedure, defineWebsocketRoute, topic, typed, type ContractOf
+} from '../../src/index.ts'
 import { FUZZ_SEED, pick, randomFrom, type Random } from '../helpers/random.ts'
 import { CAMPAIGN } from '../helpers/scale.ts'
-import { startUntyped } from '../helpers/server.ts'
+import { startServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 
 const STEPS = CAMPAIGN ? 30_000 : 2500
@@ -20,39 +24,35 @@ const MAX_JOINS_PER_CLIENT = 8
 const KEPT_MESSAGES = 10
 
 interface Line { room: string, n: number }
-interface Contract {
-  send: { event: 'open', room: string }
-  receive: Line
-  /** The result is the number of lines that the room had when the server replied. */
-  joins: { open: number }
-}
+type Contract = ContractOf<ReturnType<typeof defineRooms>>
 
 const linesOf = (room: string) =>
   topic<{ Message: Line }>(room, { keep: { messages: KEPT_MESSAGES, ms: 600_000 } })
 const revocationsOf = (room: string): string => `revoke ${room}`
 
-/** A server whose rooms have numbered lines. One join in ten fails with 403 or 503. */
+/** One join in ten fails with 403 or 503. The others return how many lines the room has. */
+function defineRooms (lineCounts: ReadonlyMap<string, number>, random: Random) {
+  const open = createProcedure().join({
+    input: typed<{ room: string }>(),
+    message: typed<Line>(),
+    async handler ({ room }, call) {
+      await call.revokeOn(revocationsOf(room))
+      call.track(room, 'member')
+      await call.follow(linesOf(room), { last: 3 })
+      // Like a permission check, during which lines and revocations arrive.
+      for (let turns = random(3); turns > 0; turns--) await nextTurn()
+      if (random(10) > 0) return lineCounts.get(room) ?? 0
+      throw Object.assign(new Error('failed'), { statusCode: pick(random, [403, 503]) })
+    }
+  })
+  return defineWebsocketRoute({ websocketHandler: { procedures: { open } } })
+}
+
+/** A server whose rooms have numbered lines. */
 async function startRooms (t: Test, random: Random) {
   const lineCounts = new Map(ROOMS.map((room) => [room, 0]))
-  const server = await startUntyped(t, {
-    schema: { websocket: { receive: typed(), send: typed(), joins: { open: typed() } } },
-    websocketHandler: {
-      handleInfo (room: string, _state: unknown, ws: any) { ws.unsubscribe(revocationsOf(room)) },
-      on: {
-        event: {
-          async open ({ room, since }, _state, ws) {
-            ws.subscribe(revocationsOf(room))
-            ws.track(room, 'member')
-            await ws.follow(linesOf(room), since, { last: 3 })
-            // Like a permission check, during which lines and revocations arrive.
-            for (let turns = random(3); turns > 0; turns--) await nextTurn()
-            if (random(10) > 0) return ws.reply(lineCounts.get(room))
-            throw Object.assign(new Error('failed'), { statusCode: pick(random, [403, 503]) })
-          }
-        }
-      }
-    }
-  }, { level: 'silent' })
+  const route = defineRooms(lineCounts, random)
+  const server = await startServer(t, (app) => { app.get('/', route) }, { level: 'silent' })
 
   async function say (room: string): Promise<void> {
     const n = (lineCounts.get(room) ?? 0) + 1
@@ -87,7 +87,7 @@ class Reader {
       this.last = previous.last
       this.#latestStart = previous.#latestStart
     }
-    this.subscription = join(client, { event: 'open', room }, {
+    this.subscription = joinRoom(createApi(client).open, { room }, {
       since: previous?.subscription.position,
       onJoin: ({ recovered, result }) => this.#joined(recovered, result),
       onMessage: (line) => this.#received(line),
@@ -182,7 +182,7 @@ void t.test('delivers each line once and in order or resets, and leaks nothing',
       reader?.leave()
       if (reader) readers.add(new Reader(client, reader.room, report, reader))
     } else if (percent < 41) {
-      app.websock.publish(revocationsOf(room), room)
+      await app.websock.revoke(revocationsOf(room))
     } else if (percent < 44) {
       disconnect()
     } else if (percent < 48) {

@@ -1,60 +1,61 @@
-// `request` and `join` against a real route with `replies` and `joins`, typed by its contract.
+// Calls and joins against a real route whose clients authenticate with their first message.
 import type { TypeBoxTypeProvider } from '@fastify/type-provider-typebox'
 import { decode, encode } from '@msgpack/msgpack'
 import t, { type Test } from 'tap'
 import { Type } from 'typebox'
-import { connect, join, type ClientOptions } from '../../src/client/index.ts'
+import { connect, createApi, joinRoom, type ClientOptions } from '../../src/client/index.ts'
 import {
-  withTypeProvider, type BinaryCodec, type ContractOf, type WebsockOptions
+  createProcedure, withTypeProvider, type BinaryCodec, type ContractOf, type WebsockOptions
 } from '../../src/index.ts'
 import { startProxy } from '../helpers/proxy.ts'
-import { startServer, type App } from '../helpers/server.ts'
+import { startServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 import { ownWebSocket } from './helpers.ts'
 
-function defineChat (app: App) {
-  const membersOf = (room: string): string[] =>
-    [...new Set(app.websock.presence(room).map(({ key }) => key))].sort()
+const procedure = createProcedure<{ State: { user: string }, TypeProvider: TypeBoxTypeProvider }>()
+const Members = Type.Array(Type.String())
 
-  return withTypeProvider<TypeBoxTypeProvider>().defineWebsocketRoute({
-    schema: {
-      websocket: {
-        receive: Type.Union([
-          Type.Object({ event: Type.Literal('auth'), token: Type.String() }),
-          Type.Object({ event: Type.Literal('open'), room: Type.String() }),
-          Type.Object({ event: Type.Literal('whoami'), padding: Type.String({ maxLength: 5 }) })
-        ]),
-        send: Type.Object({ event: Type.Literal('members'), members: Type.Array(Type.String()) }),
-        replies: { whoami: Type.String() },
-        joins: { open: Type.Array(Type.String()) }
-      }
-    },
-    websocketHandler: {
-      init: (_args, ws) => ws.ok({ user: '' }),
-      guard ({ event }, { user }, ws) {
-        if (event !== 'auth' && user === '') return ws.stop('normal', [4401, 'unauthorized'])
-      },
-      handlePresence: ({ topic }, _state, ws) =>
-        ws.push({ event: 'members', members: membersOf(topic) }),
-      on: {
-        event: {
-          auth: async ({ token }, _state, ws) => ws.ok({ user: await Promise.resolve(token) }),
-          whoami: (_message, { user }, ws) => ws.reply(user),
-          open ({ room }, { user }, ws) {
-            ws.subscribe(room)
-            ws.track(room, user)
-            return ws.reply(membersOf(room))
-          }
-        }
-      }
+const procedures = {
+  whoami: procedure.query({
+    input: Type.Object({ padding: Type.String({ maxLength: 5 }) }),
+    handler: (_input, { state }) => state.user
+  }),
+  open: procedure.join({
+    input: Type.Object({ room: Type.String() }),
+    output: Members,
+    message: Members,
+    async handler ({ room }, call) {
+      const listMembers = (): string[] =>
+        [...new Set(call.server.websock.presence(room).map(({ key }) => key))].sort()
+      await call.subscribe(room, { handlePresence: () => call.send(listMembers()) })
+      call.track(room, call.state.user)
+      return listMembers()
     }
   })
 }
 
-type Chat = ContractOf<ReturnType<typeof defineChat>>
+const chat = withTypeProvider<TypeBoxTypeProvider>().defineWebsocketRoute({
+  schema: {
+    websocket: { receive: Type.Object({ event: Type.Literal('auth'), token: Type.String() }) }
+  },
+  websocketHandler: {
+    init: (_args, ws) => ws.ok({ user: '' }),
+    guard (message, { user }, ws) {
+      if ('$call' in message && user === '') return ws.stop('normal', [4401, 'unauthorized'])
+    },
+    on: {
+      event: {
+        auth: async ({ token }, _state, ws) => ws.ok({ user: await Promise.resolve(token) })
+      }
+    },
+    procedures
+  }
+})
+
+type Chat = ContractOf<typeof chat>
 
 async function startChat (t: Test, websock: WebsockOptions = {}) {
-  const server = await startServer(t, (app) => { app.get('/', defineChat(app)) }, {
+  const server = await startServer(t, (app) => { app.get('/', chat) }, {
     websock: { checkOrigin: false, ...websock }
   })
   const proxy = await startProxy(t, server.port)
@@ -72,7 +73,7 @@ async function startChat (t: Test, websock: WebsockOptions = {}) {
       onOpen () { client.send({ event: 'auth', token }) }
     })
     t.teardown(() => client.close())
-    return client
+    return createApi(client)
   }
   return { proxy, logIn }
 }
@@ -80,12 +81,12 @@ async function startChat (t: Test, websock: WebsockOptions = {}) {
 const tokenOf = (user: string) => (): Promise<string> =>
   new Promise((resolve) => setImmediate(resolve, user))
 
-void t.test('sends an async token before queued requests and joins', async (t) => {
+void t.test('sends an async token before queued calls and joins', async (t) => {
   const { logIn } = await startChat(t)
-  const client = logIn(tokenOf('ann'))
-  const user = client.request({ event: 'whoami', padding: '' })
+  const api = logIn(tokenOf('ann'))
+  const user = api.whoami({ padding: '' })
   const members = await new Promise<string[]>((resolve, reject) => {
-    join(client, { event: 'open', room: 'a' }, {
+    joinRoom(api.open, { room: 'a' }, {
       onJoin: ({ result }) => resolve(result), onError: reject
     })
   })
@@ -95,20 +96,20 @@ void t.test('sends an async token before queued requests and joins', async (t) =
 void t.test('authenticates with a fresh token before it rejoins', async (t) => {
   const { logIn, proxy } = await startChat(t)
   let tokens = 0
-  const client = logIn(async () => `token ${++tokens}`)
+  const api = logIn(async () => `token ${++tokens}`)
   const results: string[][] = []
-  join(client, { event: 'open', room: 'a' }, { onJoin: ({ result }) => results.push(result) })
+  joinRoom(api.open, { room: 'a' }, { onJoin: ({ result }) => results.push(result) })
   await until(() => results.length === 1)
   proxy.cut()
   await until(() => results.length === 2)
   t.ok(results[1]?.includes('token 2'))
 })
 
-void t.test('rejects an invalid request with 400, and answers the next one', async (t) => {
+void t.test('rejects an invalid call with 400, and answers the next one', async (t) => {
   const { logIn } = await startChat(t)
-  const client = logIn(tokenOf('ann'))
-  const invalid = client.request({ event: 'whoami', padding: 'too long' })
-  const valid = client.request({ event: 'whoami', padding: '' })
+  const api = logIn(tokenOf('ann'))
+  const invalid = api.whoami({ padding: 'too long' })
+  const valid = api.whoami({ padding: '' })
   await t.rejects(invalid, { name: 'ReplyError', statusCode: 400, message: /padding/ })
   t.equal(await valid, 'ann')
 })
@@ -123,14 +124,14 @@ for (const [name, options] of [['JSON', {}], ['MessagePack', { codec: msgpack }]
     const ann = logIn(tokenOf('ann'), options)
     const lists: Record<string, string[]> = {}
     for (const room of ['a', 'b']) {
-      join(ann, { event: 'open', room }, {
+      joinRoom(ann.open, { room }, {
         onJoin ({ result }) { lists[room] = result },
-        onMessage ({ members }) { lists[room] = members }
+        onMessage (members) { lists[room] = members }
       })
     }
     await until(() => lists['b'] !== undefined)
 
-    const bob = join(logIn(tokenOf('bob'), options), { event: 'open', room: 'a' })
+    const bob = joinRoom(logIn(tokenOf('bob'), options).open, { room: 'a' })
     await until(() => lists['a']?.length === 2)
     t.strictSame(lists, { a: ['ann', 'bob'], b: ['ann'] })
 

@@ -1,6 +1,7 @@
 // The client's side of joins, against a scripted server. `join-server.test.ts` uses a real one.
 import t from 'tap'
-import { join, type Subscription } from '../../src/client/index.ts'
+import type { Subscription } from '../../src/client/index.ts'
+import { lastCall, watchCards } from './procedure-simulation.ts'
 import { acknowledge, simulate, Simulation, track, type Fields } from './simulation.ts'
 
 const FORBIDDEN = { statusCode: 403, code: 'FORBIDDEN', message: 'Forbidden' }
@@ -12,10 +13,10 @@ interface Room extends Subscription {
 
 function open ({ client }: Simulation, id: string, since?: string): Room {
   const events: unknown[] = []
-  const subscription = join(client, { event: 'open', id }, {
+  const subscription = watchCards(client, { id }, {
     since,
     onJoin: (joined) => events.push(joined.recovered ? 'recovered' : 'reset'),
-    onMessage: ({ text }) => events.push(text),
+    onMessage: (message) => events.push(message),
     onError: ({ code }) => events.push(code)
   })
   return Object.assign(subscription, { events })
@@ -23,8 +24,9 @@ function open ({ client }: Simulation, id: string, since?: string): Room {
 
 /** Accepts each join, with a plain topic and a kept topic that are named after the room. */
 function acceptJoins (sim: Simulation): void {
-  sim.handle = ({ id, ref, since }, socket) => {
-    if (id === undefined) return
+  sim.handle = ({ input, ref, since }, socket) => {
+    if (input === undefined) return
+    const { id } = input
     const position = since || 'room_a.0'
     socket.push({ $reply: ref, topics: [id, `${id}.0`], recovered: since !== '', position })
   }
@@ -37,61 +39,48 @@ async function simulateRooms (...args: ConstructorParameters<typeof Simulation>)
   return sim
 }
 
-function lastRef ({ socket }: Simulation): unknown {
-  return socket.sent.at(-1)?.['ref']
-}
-
-void t.test('sends the request with a ref and since, and passes the result on', async (t) => {
-  const sim = await simulate(t)
-  const joins: unknown[] = []
-  join(sim.client, { event: 'open', id: 'a' }, { onJoin: (joined) => joins.push(joined) })
-  await sim.settle()
-  t.strictSame(sim.socket.sent, [{ event: 'open', id: 'a', ref: lastRef(sim), since: '' }])
-
-  sim.socket.push({ $reply: lastRef(sim), topics: [], recovered: false, position: '', result: 7 })
-  t.strictSame(joins, [{ recovered: false, result: 7 }])
-})
-
 void t.test('delivers a broadcast to the joins of its topic only', async (t) => {
   const sim = await simulateRooms(t)
   const rooms = [open(sim, 'a'), open(sim, 'a'), open(sim, 'b')]
   await sim.settle()
-  sim.socket.push({ $topic: 'a', text: 'for a' })
+  sim.socket.push({ $topic: 'a', $message: 'for a' })
   sim.socket.push({ text: 'for no room' })
   t.strictSame(rooms.map(({ events }) => events), [
     ['reset', 'for a'], ['reset', 'for a'], ['reset']
   ])
 })
 
-void t.test('passes broadcasts to the listeners of the client, but no replies', async (t) => {
+void t.test('passes no frame of a join to the listeners of the client', async (t) => {
   const received: unknown[] = []
   const sim = await simulateRooms(t, { onMessage: (message) => received.push(message) })
   open(sim, 'a')
   await sim.settle()
-  sim.socket.push({ $topic: 'a', text: 'hello' })
-  sim.socket.push({ $ended: lastRef(sim), error: FORBIDDEN })
-  t.strictSame(received, [{ $topic: 'a', text: 'hello' }])
+  sim.socket.push({ $topic: 'a', $message: 'hello' })
+  sim.socket.push({ $ended: lastCall(sim).ref, error: FORBIDDEN })
+  sim.socket.push({ text: 'ordinary' })
+  t.strictSame(received, [{ text: 'ordinary' }])
 })
 
 void t.test('rejoins from the position of the last message of its kept topic', async (t) => {
   const sim = await simulateRooms(t)
   const room = open(sim, 'a')
   await sim.settle()
-  sim.socket.push({ $topic: 'a.0', text: 'kept', position: 'room_a.1' })
-  sim.socket.push({ $topic: 'a', text: 'plain', position: 'top left' })
+  sim.socket.push({ $topic: 'a.0', $message: 'kept', position: 'room_a.1' })
+  sim.socket.push({ $topic: 'a', $message: 'plain', position: 'top left' })
   t.equal(room.position, 'room_a.1')
 
   await sim.reconnect()
-  t.match(sim.socket.sent, [{ id: 'a', since: 'room_a.1' }])
+  t.match(sim.socket.sent, [{ input: { id: 'a' }, since: 'room_a.1' }])
   t.strictSame(room.events, ['reset', 'kept', 'plain', 'recovered'])
 })
 
-void t.test('reads positions from the field that the position option names', async (t) => {
-  const sim = await simulateRooms(t, { position: 'at' })
-  const room = open(sim, 'a')
+void t.test('starts over after a message of its kept topic that has no position', async (t) => {
+  const sim = await simulateRooms(t)
+  const room = open(sim, 'a', 'room_a.5')
   await sim.settle()
-  sim.socket.push({ $topic: 'a.0', at: 'room_a.1', position: 'top left' })
-  t.equal(room.position, 'room_a.1')
+  sim.socket.push({ $topic: 'a.0', $message: 'kept' })
+  await sim.reconnect()
+  t.strictSame(room.events, ['recovered', 'kept', 'reset'])
 })
 
 void t.test('resumes from the since option', async (t) => {
@@ -105,7 +94,7 @@ void t.test('keeps the positions of joins out of the URL', async (t) => {
   const sim = await simulateRooms(t)
   open(sim, 'a')
   await sim.settle()
-  sim.socket.push({ $topic: 'a.0', position: 'room_a.1' })
+  sim.socket.push({ $topic: 'a.0', $message: 'kept', position: 'room_a.1' })
   sim.socket.push({ position: 'global.1' })
   await sim.reconnect()
   t.strictSame(sim.positions, ['', 'global.1'])
@@ -122,10 +111,10 @@ void t.test('sends onOpen messages, joins, retried requests and then the queue',
   const sim: Simulation = new Simulation(t, { onOpen: () => sim.client.send({ text: 'auth' }) })
   await sim.settle()
   track(sim.client.request({ text: 'retried' }, { retry: true }))
-  join(sim.client, { event: 'open', text: 'old join' })
+  watchCards(sim.client, { text: 'old join' })
   sim.socket.drop()
   sim.client.send({ text: 'queued' })
-  join(sim.client, { event: 'open', text: 'new join' })
+  watchCards(sim.client, { text: 'new join' })
   sim.client.wake()
   await sim.settle()
   t.strictSame(sim.textsByConnection[1], ['auth', 'old join', 'new join', 'retried', 'queued'])
@@ -133,7 +122,7 @@ void t.test('sends onOpen messages, joins, retried requests and then the queue',
 
 void t.test('sends a join before a request that follows it in the same turn', async (t) => {
   const sim = await simulate(t, {}, acknowledge)
-  join(sim.client, { event: 'open', text: 'join' })
+  watchCards(sim.client, { text: 'join' })
   await sim.client.request({ text: 'say' })
   t.strictSame(sim.textsByConnection, [['join', 'say']])
 })
@@ -152,10 +141,10 @@ void t.test('leave sends $leave once, and nothing is delivered afterwards', asyn
   const sim = await simulateRooms(t)
   const room = open(sim, 'a')
   await sim.settle()
-  const ref = lastRef(sim)
+  const ref = lastCall(sim).ref
   room.leave()
   room.leave()
-  sim.socket.push({ $topic: 'a', text: 'in flight' })
+  sim.socket.push({ $topic: 'a', $message: 'in flight' })
   await sim.settle()
   t.strictSame(sim.socket.sent.slice(1), [{ $leave: ref }])
   t.strictSame(room.events, ['reset'])
@@ -165,7 +154,7 @@ void t.test('ignores the reply to a join that was left while in flight', async (
   const sim = await simulate(t, { onMessage: () => t.fail('a reply is not a message') })
   const room = open(sim, 'a')
   await sim.settle()
-  const ref = lastRef(sim)
+  const ref = lastCall(sim).ref
   room.leave()
   sim.socket.push({ $reply: ref, topics: ['a'], recovered: false, position: '' })
   await sim.settle()
@@ -187,10 +176,10 @@ void t.test('sends neither the join nor its leave on a later connection', async 
 
 void t.test('does not deliver to a join that another callback has just left', async (t) => {
   const sim = await simulateRooms(t)
-  join(sim.client, { event: 'open', id: 'a' }, { onMessage: () => second.leave() })
+  watchCards(sim.client, { id: 'a' }, { onMessage: () => second.leave() })
   const second = open(sim, 'a')
   await sim.settle()
-  sim.socket.push({ $topic: 'a', text: 'hello' })
+  sim.socket.push({ $topic: 'a', $message: 'hello' })
   t.strictSame(second.events, ['reset'])
 })
 
@@ -198,7 +187,7 @@ void t.test('ends with onError after a 4xx reply, and does not rejoin', async (t
   const sim = await simulate(t)
   const room = open(sim, 'a')
   await sim.settle()
-  sim.socket.push({ $reply: lastRef(sim), error: FORBIDDEN })
+  sim.socket.push({ $reply: lastCall(sim).ref, error: FORBIDDEN })
   await sim.reconnect()
   t.strictSame([room.events, sim.socket.sent], [['FORBIDDEN'], []])
 })
@@ -207,8 +196,8 @@ void t.test('ends with onError when it is revoked, and delivers nothing more', a
   const sim = await simulateRooms(t)
   const room = open(sim, 'a')
   await sim.settle()
-  sim.socket.push({ $ended: lastRef(sim), error: FORBIDDEN })
-  sim.socket.push({ $topic: 'a', text: 'for another join' })
+  sim.socket.push({ $ended: lastCall(sim).ref, error: FORBIDDEN })
+  sim.socket.push({ $topic: 'a', $message: 'for another join' })
   await sim.reconnect()
   t.strictSame([room.events, sim.socket.sent], [['reset', 'FORBIDDEN'], []])
 })
@@ -216,9 +205,9 @@ void t.test('ends with onError when it is revoked, and delivers nothing more', a
 void t.test('reports a rejection to the client when the join has no onError', async (t) => {
   const errors: unknown[] = []
   const sim = await simulate(t, { onError: (error) => errors.push(error) })
-  join(sim.client, { event: 'open' })
+  watchCards(sim.client)
   await sim.settle()
-  sim.socket.push({ $reply: lastRef(sim), error: FORBIDDEN })
+  sim.socket.push({ $reply: lastCall(sim).ref, error: FORBIDDEN })
   await sim.settle()
   t.match(errors, [{ name: 'ReplyError', statusCode: 403 }])
 })
@@ -246,7 +235,7 @@ void t.test('does not retry a join that is left during its backoff', async (t) =
   const sim = await simulate(t)
   const room = open(sim, 'a')
   await sim.settle()
-  sim.socket.push({ $reply: lastRef(sim), error: { ...FORBIDDEN, statusCode: 503 } })
+  sim.socket.push({ $reply: lastCall(sim).ref, error: { ...FORBIDDEN, statusCode: 503 } })
   room.leave()
   await sim.clock.advance(1000)
   t.equal(sim.socket.sent.length, 1)
@@ -256,7 +245,7 @@ void t.test('joins once when the connection is replaced during a backoff', async
   const sim = await simulate(t)
   open(sim, 'a')
   await sim.settle()
-  sim.socket.push({ $reply: lastRef(sim), error: { ...FORBIDDEN, statusCode: 503 } })
+  sim.socket.push({ $reply: lastCall(sim).ref, error: { ...FORBIDDEN, statusCode: 503 } })
   await sim.reconnect()
   await sim.clock.advance(1000)
   t.equal(sim.socket.sent.length, 1)
@@ -265,7 +254,7 @@ void t.test('joins once when the connection is replaced during a backoff', async
 void t.test('is neither rejected nor evicted by a full queue', async (t) => {
   const sim = new Simulation(t, { queue: { maxMessages: 1, policy: 'drop-oldest' } })
   sim.client.send({ text: 'evicted' })
-  join(sim.client, { event: 'open', text: 'join' })
+  watchCards(sim.client, { text: 'join' })
   sim.client.send({ text: 'kept' })
   await sim.settle()
   t.strictSame(sim.textsByConnection, [['join', 'kept']])
@@ -275,8 +264,8 @@ void t.test('ends with onError when the client is closed, and leaves no timer', 
   const sim = await simulate(t, { onError: t.error })
   const room = open(sim, 'a')
   await sim.settle()
-  sim.socket.push({ $reply: lastRef(sim), topics: [], recovered: false, position: '' })
-  join(sim.client, { event: 'open', id: 'without onError' })
+  sim.socket.push({ $reply: lastCall(sim).ref, topics: [], recovered: false, position: '' })
+  watchCards(sim.client, { id: 'without onError' })
   sim.client.close()
   await sim.settle()
   t.strictSame(room.events, ['reset', 'closed'])
@@ -296,32 +285,28 @@ void t.test('calls onError asynchronously on a client that is already closed', a
 void t.test('reports a callback that throws, and continues to deliver', async (t) => {
   const errors: unknown[] = []
   const sim = await simulateRooms(t, { onError: (error) => errors.push((error as Error).message) })
-  join(sim.client, { event: 'open', id: 'a' }, {
+  watchCards(sim.client, { id: 'a' }, {
     onJoin () { throw new Error('onJoin') },
     onMessage () { throw new Error('onMessage') }
   })
   const other = open(sim, 'a')
   await sim.settle()
-  sim.socket.push({ $topic: 'a', text: 'hello' })
+  sim.socket.push({ $topic: 'a', $message: 'hello' })
   await sim.settle()
   t.strictSame(errors, ['onJoin', 'onMessage'])
   t.strictSame(other.events, ['reset', 'hello'])
 })
 
-void t.test('throws when the request cannot be encoded, and registers nothing', async (t) => {
+void t.test('throws when the input cannot be encoded, and registers nothing', async (t) => {
   const sim = await simulate(t)
-  t.throws(() => join(sim.client, { event: 'open', id: 1n }), TypeError)
+  t.throws(() => watchCards(sim.client, { id: 1n }), TypeError)
   await sim.reconnect()
   t.strictSame(sim.socket.sent, [])
 })
 
 void t.test('accepts a client behind a proxy, as Vue creates', async (t) => {
   const sim = await simulate(t)
-  join(new Proxy(sim.client, {}), { event: 'open' })
+  watchCards(new Proxy(sim.client, {}))
   await sim.settle()
   t.equal(sim.socket.sent.length, 1)
-})
-
-void t.test('throws for an object that is not a client', async (t) => {
-  t.throws(() => join({} as never, {} as never), /needs a client from connect/)
 })

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { join, joinRoom, readStream } from '../../src/client/index.ts'
+import { joinRoom, readStream } from '../../src/client/index.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { lastCall, sentValues, simulateApi } from './procedure-simulation.ts'
 import { track, type Fields, type Options } from './simulation.ts'
@@ -104,15 +104,6 @@ void t.test('messages that were sent offline remain paced without a rateLimit', 
   await sim.clock.advance(1000)
 
   t.equal(sentValues(sim, 'text').length, 55)
-})
-
-void t.test('a request of `join` never has asksLimit', async (t) => {
-  const { sim } = await simulateServer(t)
-  for (let i = 0; i < 20; i++) join(sim.client as never, { event: 'room' } as never, {})
-  await sim.settle()
-
-  t.equal(sim.socket.sent.length, 20)
-  t.strictSame(sentValues(sim, 'asksLimit'), [])
 })
 
 void t.test('the work for a message does not grow with the other joins', async (t) => {

@@ -1,6 +1,6 @@
 import t from 'tap'
 import {
-  createApi, isDeclaredError, joinRoom, queryOf, readStream, ReplyError
+  ClientError, createApi, isDeclaredError, joinRoom, queryOf, readStream, ReplyError
 } from '../../src/client/index.ts'
 import { lastCall, sentValues, simulateApi } from './procedure-simulation.ts'
 import { track } from './simulation.ts'
@@ -17,6 +17,54 @@ void t.test('sends the path and the input, and resolves with the result', async 
   t.strictSame(await listed, ['c1'])
   await sim.settle()
   t.equal(sim.socket.sent.length, 1, 'an answered call is not cancelled')
+})
+
+void t.test('resolves with the result of a reply, whatever its type', async (t) => {
+  const { sim, api } = await simulateApi(t)
+  for (const result of [12, 0, '', false, null, [1], { error: 'a field' }]) {
+    const listed = api.cards.list(1)
+    sim.socket.push({ $reply: lastCall(sim).ref, result })
+    t.strictSame(await listed, result)
+  }
+})
+
+void t.test('rejects with a ReplyError for an error reply', async (t) => {
+  const { sim, api } = await simulateApi(t)
+  const moved = api.cards.move(1)
+  sim.socket.push({ $reply: lastCall(sim).ref, error: FULL })
+
+  const error: unknown = await moved.catch((error: unknown) => error)
+  t.ok(error instanceof ReplyError)
+  t.notOk(error instanceof ClientError)
+  const { name, statusCode, code, message } = error as ReplyError
+  t.strictSame([name, statusCode, code, message], ['ReplyError', 409, 'FULL', 'Full'])
+})
+
+void t.test('does not retry a call after an error reply', async (t) => {
+  const { sim, api } = await simulateApi(t)
+  const call = track(api.cards.move(1, { retry: true }))
+  const error = { statusCode: 503, code: 'BUSY', message: 'Busy' }
+  sim.socket.push({ $reply: lastCall(sim).ref, error })
+  await sim.reconnect()
+  t.equal(call.error.statusCode, 503)
+  t.strictSame(sim.socket.sent, [])
+})
+
+void t.test('passes no reply to listeners, and ignores one for no pending call', async (t) => {
+  const received: unknown[] = []
+  const { sim, api } = await simulateApi(t, {
+    onMessage: (message) => received.push(message), onError: t.error
+  })
+  const call = track(api.cards.list(1))
+  const { ref } = lastCall(sim)
+  for (const $reply of ['another', null, [ref], { toString: 1 }]) sim.socket.push({ $reply })
+  sim.socket.push({ $ended: ref })
+  await sim.settle()
+  t.equal(call.status, 'pending')
+
+  sim.socket.push({ $reply: ref, result: 'listed' })
+  await sim.settle()
+  t.strictSame([call.value, received], ['listed', []])
 })
 
 void t.test('returns the same api and members each time, and can be awaited', async (t) => {

@@ -1,6 +1,7 @@
 // The client's `api` on a fake socket, with one procedure of each kind.
 import {
-  createApi, type JoinReference, type MutationReference, type QueryReference, type StreamReference
+  createApi, joinRoom, type JoinReference, type JoinRoomOptions, type MutationReference,
+  type QueryReference, type StreamReference, type Subscription
 } from '../../src/client/index.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { simulate, type Fields, type Options, type Simulation } from './simulation.ts'
@@ -20,6 +21,14 @@ export async function simulateApi (
 ): Promise<{ sim: Simulation, api: CardsApi }> {
   const sim = await simulate(t, options)
   return { sim, api: createApi(sim.client as never) as CardsApi }
+}
+
+/** Joins `cards.watch` on any client. */
+export function watchCards (
+  client: object, input?: unknown, options?: JoinRoomOptions<unknown, unknown>
+): Subscription {
+  const api = createApi(client as never) as CardsApi
+  return joinRoom(api.cards.watch, input, options)
 }
 
 /** The newest call that the client has sent on its current connection. */

@@ -1,6 +1,6 @@
 // The client lowers its pace after a rate limit close only if the pace was the cause.
 import t from 'tap'
-import { join } from '../../src/client/index.ts'
+import { watchCards } from './procedure-simulation.ts'
 import { acknowledge, simulate, Simulation } from './simulation.ts'
 
 /** The half second of a backlog that is sent immediately, at the default rate and at half of it. */
@@ -57,7 +57,7 @@ void t.test('lowers the rate when new messages stay within it', async (t) => {
 for (const [messagesPerSecond, joins] of [[50, FULL_BURST], [Infinity, 40]] as const) {
   void t.test(`joins keep the rate ${messagesPerSecond} after a burst of others`, async (t) => {
     const sim = await simulate(t, { queue: { messagesPerSecond } }, acknowledge)
-    for (let id = 0; id < 40; id++) join(sim.client, { event: 'open', id }, {})
+    for (let id = 0; id < 40; id++) watchCards(sim.client, { id })
     await sim.clock.advance(1000)
     sendMany(sim, 200)
     await sim.reconnect(1008, 'rate limit')
@@ -68,7 +68,7 @@ for (const [messagesPerSecond, joins] of [[50, FULL_BURST], [Infinity, 40]] as c
 void t.test('joins keep a lower rate when they have caused the close', async (t) => {
   const sim = await simulate(t)
   sendMany(sim, 200)
-  for (let id = 0; id < 40; id++) join(sim.client, { event: 'open', id }, {})
+  for (let id = 0; id < 40; id++) watchCards(sim.client, { id })
   sim.handle = acknowledge
   await sim.settle()
   await sim.reconnect(1008, 'rate limit')

@@ -1,7 +1,7 @@
-// Requests: responses by ref, replies, timeouts, aborts and retries.
+// Requests: responses by ref, timeouts, aborts and retries.
 import t from 'tap'
-import { ClientError, ReplyError } from '../../src/client/index.ts'
 import { connect, startScripted, until } from './helpers.ts'
+import { simulateApi } from './procedure-simulation.ts'
 import { acknowledge, simulate, Simulation, track, type Fields } from './simulation.ts'
 
 void t.test('resolves with the first message that repeats the ref', async (t) => {
@@ -26,8 +26,8 @@ void t.test('keeps a numeric ref, and matches it as a string too', async (t) => 
   const { client, socket } = await simulate(t)
   const response = client.request({ ref: 0 })
   t.strictSame(socket.sent, [{ ref: 0 }])
-  socket.push({ $reply: '0', result: 'done' })
-  t.equal(await response, 'done')
+  socket.push({ ref: '0', text: 'done' })
+  t.strictSame(await response, { ref: '0', text: 'done' })
 })
 
 void t.test('generates a unique ref in place of a missing, null or empty one', async (t) => {
@@ -49,55 +49,32 @@ void t.test('rejects a ref while another request has it', async (t) => {
   t.equal((await client.request({ event: 'ask', ref: 1 })).ref, 1)
 })
 
-void t.test('resolves with the result of a reply, whatever its type', async (t) => {
-  const { client, socket } = await simulate(t)
-  for (const result of [12, 0, '', false, null, [1], { error: 'a field' }]) {
-    const response = client.request({ ref: 'a' })
-    socket.push({ $reply: 'a', result })
-    t.strictSame(await response, result)
-  }
-})
-
-void t.test('rejects with a ReplyError for an error reply', async (t) => {
-  const { client, socket } = await simulate(t)
-  const response = client.request({ ref: 'a' })
-  socket.push({ $reply: 'a', error: { statusCode: 409, code: 'SOLD_OUT', message: 'sold out' } })
-
-  const error: unknown = await response.catch((error: unknown) => error)
-  t.ok(error instanceof ReplyError)
-  t.notOk(error instanceof ClientError)
-  const { name, statusCode, code, message } = error as ReplyError
-  t.strictSame([name, statusCode, code, message], ['ReplyError', 409, 'SOLD_OUT', 'sold out'])
-})
-
-void t.test('does not retry a request after an error reply', async (t) => {
+void t.test('resolves with a response that reports an error, and does not retry', async (t) => {
   const sim = await simulate(t)
-  const request = track(sim.client.request({ ref: 'a' }, { retry: true }))
-  sim.socket.push({ $reply: 'a', error: { statusCode: 503, code: 'BUSY', message: 'busy' } })
+  const response = sim.client.request({ ref: 'a' }, { retry: true })
+  const failure = { ref: 'a', error: { statusCode: 503, code: 'BUSY', message: 'busy' } }
+  sim.socket.push(failure)
+  t.strictSame(await response, failure)
   await sim.reconnect()
-  t.equal(request.error.statusCode, 503)
   t.strictSame(sim.socket.sent, [])
 })
 
-void t.test('does not pass a reply to listeners', async (t) => {
-  const received: unknown[] = []
-  const { client } = await simulate(t, { onMessage: (each) => received.push(each) }, acknowledge)
-  await client.request({})
-  t.strictSame(received, [])
-})
-
-void t.test('treats $reply as an ordinary field unless it names a pending request', async (t) => {
+void t.test('treats $reply and $ended as ordinary fields without an api', async (t) => {
   const received: unknown[] = []
   const sim = await simulate(t, { onMessage: (each) => received.push(each), onError: t.error })
   const request = track(sim.client.request({ ref: '7' }))
-  const messages = [
-    { $reply: '8' }, { $reply: null }, { $reply: ['7'] }, { $reply: { toString: 1 } },
-    { $ended: '7' }
-  ]
+  const messages = [{ $reply: '7', result: 'done' }, { $ended: '7' }]
   for (const message of messages) sim.socket.push(message)
   await sim.settle()
   t.strictSame(received, messages)
   t.equal(request.status, 'pending')
+})
+
+void t.test('resolves by its ref on a client that also calls procedures', async (t) => {
+  const { sim, api } = await simulateApi(t)
+  sim.socket.handle = acknowledge
+  const responses = await Promise.all([sim.client.request({ ref: 'a' }), api.cards.list(1)])
+  t.strictSame(responses, [{ ref: 'a' }, null])
 })
 
 void t.test('times out 10 s after the call, even while it is queued', async (t) => {

@@ -1,9 +1,9 @@
 // After a close that a message may have caused: which one is blamed, and which have to wait.
 import t from 'tap'
-import { join } from '../../src/client/index.ts'
 import { typed } from '../../src/index.ts'
 import { startUntyped } from '../helpers/server.ts'
 import { connect } from './helpers.ts'
+import { watchCards } from './procedure-simulation.ts'
 import { acknowledge, simulate, track, type Outcome, type Simulation } from './simulation.ts'
 
 const LONG = 'x'.repeat(2000)
@@ -25,7 +25,7 @@ for (const code of [1009, 1011]) {
     sim.client.send({ text: LONG })
     await sim.reconnect(code)
     say(sim, 'new')
-    join(sim.client, { event: 'open', text: 'room' }, {})
+    watchCards(sim.client, { text: 'room' })
     await sim.settle()
     t.strictSame(sim.textsByConnection[1], ['slow', 'new', 'room'])
   })

@@ -169,9 +169,9 @@ export class Simulation {
     return this.client.getSnapshot().status
   }
 
-  /** The `text` of the messages that each connection has carried. */
+  /** The `text` of the messages and calls that each connection has carried. */
   get textsByConnection (): unknown[][] {
-    return this.sockets.map(({ sent }) => sent.map((message) => message['text']))
+    return this.sockets.map(({ sent }) => sent.map(textOf))
   }
 
   /** Runs what is due without letting time pass. It also completes the first attempt. */
@@ -212,7 +212,13 @@ export function track (promise: Promise<unknown>): Outcome {
   return outcome
 }
 
-/** A handler that replies to each request with null. */
-export function acknowledge ({ ref }: Fields, socket: FakeSocket): void {
-  if (ref !== undefined) socket.push({ $reply: ref, result: null })
+/** The `text` of a message, or of the input of a call. */
+export function textOf (message: Fields): unknown {
+  return (message['input'] ?? message).text
+}
+
+/** A handler that replies to each call with null, and repeats the ref of each other request. */
+export function acknowledge ({ $call, ref }: Fields, socket: FakeSocket): void {
+  if ($call !== undefined) socket.push({ $reply: ref, result: null })
+  else if (ref !== undefined) socket.push({ ref })
 }

@@ -5,7 +5,7 @@ const { BUNDLES, measure } = require('../../scripts/size.js') as {
   readonly measure: (contents: string) => number
 }
 
-void t.test('a bundler leaves join out when it is not imported', async (t) => {
+void t.test('a bundler leaves out the functions that are not imported', async (t) => {
   const wholeBytes = measure(BUNDLES['whole client'] as string)
   const bytes = measure(BUNDLES['connect and send'] as string)
   t.ok(bytes < wholeBytes - 400, `${bytes} of ${wholeBytes} bytes`)

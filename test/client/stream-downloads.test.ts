@@ -25,7 +25,6 @@ for (const [title, bytes, counts] of CASES) {
   })
 }
 
-// A server of 0.6.0 counts the ack of a stream that it has ended towards `rateLimit`.
 void t.test('does not report a stream that starts late and then arrives at once', async (t) => {
   const { sim, api } = await simulateApi(t)
   const stream = readStream(api.cards.words, 1)

@@ -1,8 +1,9 @@
 import t from 'tap'
 import { WebSocket } from 'ws'
-import { join, type ConnectionEnd } from '../../src/client/index.ts'
+import type { ConnectionEnd } from '../../src/client/index.ts'
 import { startServer } from '../helpers/server.ts'
 import { connect, until } from './helpers.ts'
+import { watchCards } from './procedure-simulation.ts'
 import { RECONNECT_MS, simulate, track } from './simulation.ts'
 
 void t.test('the status of a rejected upgrade reaches the state and the errors', async (t) => {
@@ -12,7 +13,7 @@ void t.test('the status of a rejected upgrade reaches the state and the errors',
     WebSocket, giveUp: {}, shouldReconnect: (end) => ends.push(end) > 0
   })
   t.match(await until(client, 'waiting'), { code: 1006, reason: 'failed', httpStatus: 404 })
-  t.strictSame([ends[0], ends[0]?.httpStatus], [{ code: 1006, reason: 'failed' }, 404])
+  t.strictSame(ends[0], { code: 1006, reason: 'failed', httpStatus: 404 })
   await t.rejects(client.request({ event: 'say' }, { timeoutMs: 1 }), {
     code: 'timeout', sent: false, message: /not connected .* HTTP status 404/
   })
@@ -27,14 +28,16 @@ void t.test('the errors of a client that has given up name the status', async (t
     WebSocket, giveUp: ({ attempts, httpStatus }) => attempts === 2 && httpStatus === 401
   })
   const joining = new Promise((_resolve, reject) => {
-    join(client, { event: 'open' } as never, { onError: reject })
+    watchCards(client, undefined, { onError: reject })
   })
   const expected = { code: 'closed', message: /gave up after 2 attempts.* HTTP status 401/ }
   await Promise.all([
     t.rejects(joining, expected),
     t.rejects(client.request({ event: 'say' }, { retry: true }), expected)
   ])
-  t.match(client.getSnapshot(), { status: 'closed', code: 1006, httpStatus: 401 })
+  t.strictSame(client.getSnapshot(), {
+    status: 'closed', code: 1006, reason: 'gave up after 2 attempts: failed', httpStatus: 401
+  })
 })
 
 void t.test('a retried request that times out names the status', async (t) => {
