@@ -68,21 +68,6 @@ void t.test('divides examples by a nested discriminator', async (t) => {
   t.strictSame(moves.map(examplesOf), [[{ head: UP }], undefined, undefined])
 })
 
-void t.test('omits the examples of another kind from the payload of a request', async (t) => {
-  const examples = [{ floor: 1 }, { floor: 2 }]
-  const { document } = await describe(t, (app) => app.get('/lift', {
-    schema: {
-      websocket: {
-        receive: objectOf({ floor: { type: 'integer', enum: [1, 2] } }, { examples }),
-        replies: { 2: { type: 'string' } }
-      }
-    },
-    websocketHandler: { on: { floor: { 1 () {}, 2 () {} } } }
-  } as never))
-  const request = document.channels['lift']?.messages['receive.2']
-  t.strictSame(request?.payload['examples'], [{ floor: 2 }])
-})
-
 for (const [source, move] of Object.entries({
   example: objectOf({ event: DIRECTION }, { examples: [UP] }),
   default: objectOf({ event: { ...DIRECTION, default: 'up' } })

@@ -66,6 +66,30 @@ void t.test("lists each procedure's operations, and AsyncAPI's parser accepts th
   t.strictSame(await diagnose(app.asyncapi({ yaml: true })), [])
 })
 
+void t.test('a call is correlated with its result and its error replies', async (t) => {
+  const { document } = await describe(t, addBoardRoute)
+  const summarize = (operation: string): unknown[] => {
+    const { messages, reply } = document.operations[`board.${operation}`]!
+    return [...messages, ...reply?.messages ?? []]
+      .map(({ $ref }) => document.channels['board']!.messages[$ref.split('/').at(-1)!]!)
+      .map((message) => [message['x-role'], message.correlationId?.location])
+  }
+  const result = ['result', '$message.payload#/$reply']
+  const error = ['error', '$message.payload#/$reply']
+  t.strictSame(summarize('request.cards.plan'), [
+    ['request', '$message.payload#/ref'], result, error, error
+  ])
+  t.strictSame(summarize('request.cards.watch'), [['join', '$message.payload#/ref'], result, error])
+  t.strictSame(summarize('leave'), [['leave', '$message.payload#/$leave']])
+  t.strictSame(summarize('ended'), [['ended', '$message.payload#/$ended']])
+})
+
+void t.test('the message of a join may have a position', async (t) => {
+  const { document } = await describe(t, addBoardRoute)
+  const kept = { $topic: 't.0', position: 'p', $message: { title: 'tea', due: DUE.toISOString() } }
+  t.strictSame(keysMatching(document, ['messages.cards.watch'], kept), ['message.cards.watch'])
+})
+
 void t.test('each frame of a real connection matches exactly its own message', async (t) => {
   const { app, document } = await describe(t, addBoardRoute)
   const client = await connect(t, (await listen(app)).url('/board'))
@@ -133,7 +157,7 @@ void t.test('describes the zod values that are on the wire', async (t) => {
   })
 })
 
-void t.test('describes TypeBox procedures beside replies and joins, without $dates', async (t) => {
+void t.test('describes TypeBox procedures beside plain messages, without $dates', async (t) => {
   const Card = Type.Object({ title: Type.String() }, { $id: 'Card' })
   const procedures = {
     save: procedure.errors({ TAKEN: Card }).mutation({ input: Card, output: Card, handler })
@@ -150,8 +174,7 @@ void t.test('describes TypeBox procedures beside replies and joins, without $dat
     t.notOk('$dates' in payloadOf(document, key).properties, key)
   }
   t.strictSame(Object.keys(document.operations).map((key) => key.replace('board.', '')), [
-    'request.save', 'leave', 'ended', 'receive', 'send',
-    'request.buy', 'request.report', 'request.quit', 'request.watch'
+    'request.save', 'leave', 'receive', 'send'
   ])
   t.strictSame(await diagnose(document), [])
 })

@@ -1,7 +1,7 @@
+import { isCall } from './calls.mjs'
 import { Console } from './console.mjs'
 import { withDates } from './dates.mjs'
 import { disclosure, h, hashOf, inline, prose } from './dom.mjs'
-import { isRequest } from './requests.mjs'
 import { sample } from './sample.mjs'
 import { showSchema } from './schema.mjs'
 
@@ -81,7 +81,7 @@ function messageView (message, channel, model, tryIt) {
   const { key, action, name, title, summary, description = '', deprecated } = message
   const view = disclosure('details.message', [
     h('code', name),
-    isRequest(message) && h('span.tag', message['x-procedure-kind'] ?? message['x-role']),
+    isCall(message) && h('span.tag', message['x-procedure-kind']),
     h('span.quiet', inline(title ?? summary ?? description.split('\n')[0])),
     deprecated && h('span.warning', 'deprecated')
   ], () => messageContent(message, model, h('div.actions',

@@ -1,3 +1,4 @@
+import { CallTracker, isCall, withRef } from './calls.mjs'
 import { check } from './check.mjs'
 import { withDates } from './dates.mjs'
 import { h, inline } from './dom.mjs'
@@ -5,7 +6,6 @@ import { createForm } from './form.mjs'
 import { Log } from './log.mjs'
 import { isRecord } from './model.mjs'
 import { parse, parseBytes, show } from './payload.mjs'
-import { isCall, isRequest, RequestTracker, withRef } from './requests.mjs'
 import { sample } from './sample.mjs'
 
 const CLOSE_CODES = {
@@ -37,8 +37,8 @@ export class Console {
   #form
   #socket
   #log = new Log()
-  /** Undefined unless the channel has procedures, requests or joins. */
-  #requests
+  /** Undefined unless the channel has procedures. */
+  #calls
   #state = h('output.state')
   #connectButton = h('button.primary', { type: 'submit' })
   #picker = h('select', { 'aria-label': 'Message to send', change: () => this.#fill(0) })
@@ -77,8 +77,8 @@ export class Console {
     this.#channel = channel
     this.#model = model
     this.#form = createForm(channel, model)
-    if (channel.receive.some(isRequest)) {
-      this.#requests = new RequestTracker((key, value) => {
+    if (channel.receive.some(isCall)) {
+      this.#calls = new CallTracker((key, value) => {
         this.#send(channel.receive.find((message) => message.key === key), JSON.stringify(value))
       })
     }
@@ -101,7 +101,7 @@ export class Console {
         this.#editor,
         this.#verdict,
         this.#sendButton),
-      this.#requests?.element,
+      this.#calls?.element,
       this.#log.element)
     this.#setState('closed')
     if (channel.receive.length > 0) this.#fill(0)
@@ -134,7 +134,7 @@ export class Console {
     }
     socket.binaryType = 'arraybuffer'
     this.#socket = socket
-    this.#requests?.reset()
+    this.#calls?.reset()
     this.#setState('connecting')
     socket.addEventListener('open', () => {
       this.#setState('connected')
@@ -148,7 +148,7 @@ export class Console {
         this.#note('connection failed', 'The server rejected the upgrade or is unreachable. ' +
           'Browsers hide the reason: check the path parameters, the query and your credentials.')
       }
-      const unanswered = this.#requests?.closed() ?? []
+      const unanswered = this.#calls?.closed() ?? []
       if (unanswered.length > 0) this.#note('no reply', unanswered.join(', '))
       this.#socket = undefined
       this.#setState('closed')
@@ -171,7 +171,7 @@ export class Console {
   #receive (data) {
     // The tracker must see every message, including those that the log skips during a flood.
     const value = parseData(data)?.value
-    const tracked = this.#requests?.received(value) ?? {}
+    const tracked = this.#calls?.received(value) ?? {}
     if (isRecord(value) && value.ref !== undefined) this.#prepareAnswer(value)
     this.#log.add('down', () => ({
       ...describe(data),
@@ -260,28 +260,27 @@ export class Console {
     this.#isEdited = false
     if (isBinary(selected)) return this.#send(selected, parseBytes(text) ?? text)
     const message = this.#findEdited(text) ?? selected
-    if (!isRequest(message) || !isJson(message)) return this.#send(message, text)
-    const marked = isCall(message) ? withDates(text, message.payload, this.#model) : text
-    this.#send(message, withRef(marked))
+    if (!isCall(message) || !isJson(message)) return this.#send(message, text)
+    this.#send(message, withRef(withDates(text, message.payload, this.#model)))
   }
 
-  /** Finds the editor's message, which the user may have changed to another kind of request. */
+  /** Finds the editor's message, which the user may have changed to another call or message. */
   #findEdited (text) {
     const parsed = parse(text)
-    if (this.#requests === undefined || parsed === undefined) return undefined
+    if (this.#calls === undefined || parsed === undefined) return undefined
     const call = this.#channel.receive
       .find((message) => isCall(message) && message.name === parsed.value?.$call)
     if (call !== undefined) return call
     const matching = [this.#message, ...this.#channel.receive]
       .filter((message) => isJson(message) && this.#matches(message, parsed.value))
-    // With `typed()`, a catch-all message matches requests too.
+    // With `typed()`, a catch-all message matches `$leave` too.
     return matching.find((message) => message['x-role'] !== undefined) ?? matching[0]
   }
 
   #send (message, data) {
     if (this.#socket?.readyState !== WebSocket.OPEN) return
     this.#socket.send(data)
-    const tracked = this.#requests?.sent(message, parseData(data)?.value)
+    const tracked = this.#calls?.sent(message, parseData(data)?.value)
     this.#log.add('up', () => ({ name: message.name, ...describe(data), ...tracked }))
   }
 }

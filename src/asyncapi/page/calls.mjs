@@ -10,15 +10,15 @@ const ACK_DELAY_MS = 50
 const CANCELLED = 499
 
 /**
- * Follows the calls, requests and joins of the console's connection: matches replies and messages
- * to them, acknowledges the messages of streams, and lists what can be left or cancelled.
+ * Follows the calls of the console's connection: matches replies and messages to them, acknowledges
+ * the messages of streams, and lists what can be left or cancelled.
  *
  * `sent` and `received` return what the log shows about a message: a `tag`, and for the library's
  * own messages also a `name` and a `warning`.
  */
-export class RequestTracker {
+export class CallTracker {
   element = h('ul.joins', { 'aria-label': 'Joins and running calls' })
-  /** The requests that await a reply, oldest first. */
+  /** The calls that await a reply, oldest first. */
   #pending = []
   /** The active joins, by their ref as a string. */
   #joins = new Map()
@@ -43,34 +43,31 @@ export class RequestTracker {
     if (!isRecord(value)) return {}
     if (message['x-role'] === 'leave') return { tag: this.#leave(value.$leave)?.label }
     if (message.key === 'ack') return { tag: this.#findPending(value.$ack)?.label }
-    if (!isRequest(message)) return {}
+    if (!isCall(message)) return {}
     const label = `#${++this.#count}`
-    const request = {
+    const call = {
       ref: value.ref === undefined || value.ref === '' ? null : value.ref,
       name: message.name,
       label,
       title: `${message.name} ${label}`,
-      isCall: isCall(message),
-      isJoin: message['x-role'] === 'join',
+      isJoin: message['x-procedure-kind'] === 'join',
       isStream: message['x-procedure-kind'] === 'stream',
-      summary: summarize(message, value),
+      summary: JSON.stringify(value.input) ?? '',
       sentAt: performance.now(),
       window: value.window,
       acknowledged: 0
     }
-    this.#pending.push(request)
-    if (request.isStream) this.#list(request, 'running')
-    else if (request.isCall) {
-      request.timer = setTimeout(() => this.#list(request, 'running'), SLOW_CALL_MS)
-    }
+    this.#pending.push(call)
+    if (call.isStream) this.#list(call, 'running')
+    else call.timer = setTimeout(() => this.#list(call, 'running'), SLOW_CALL_MS)
     return { tag: label }
   }
 
   /** A call without a reply stays pending, because the server decides how it ends. */
   #leave (ref) {
-    const request = this.#findPending(ref)
-    if (request !== undefined) request.isLeft = true
-    return this.#endJoin(ref, 'left') ?? request
+    const call = this.#findPending(ref)
+    if (call !== undefined) call.isLeft = true
+    return this.#endJoin(ref, 'left') ?? call
   }
 
   // ── received messages
@@ -81,30 +78,30 @@ export class RequestTracker {
     if ('$ended' in value) return this.#handleEnded(value)
     const call = '$to' in value &&
       (this.#joins.get(String(value.$to)) ?? this.#findPending(value.$to))
-    if (call && call.isCall) return this.#handleOwnMessage(call, value)
+    if (call) return this.#handleOwnMessage(call, value)
     const joins = [...this.#joins.values()].filter(({ topics }) => topics.includes(value.$topic))
     for (const join of joins) join.row.countMessage()
     return {
-      ...joins[0]?.isCall && { name: `${joins[0].name} message` },
+      ...joins.length > 0 && { name: `${joins[0].name} message` },
       tag: joins.map(({ title }) => title).join(', ')
     }
   }
 
   #handleReply ({ $reply, error, topics = [] }) {
-    const request = this.#findPending($reply)
+    const call = this.#findPending($reply)
     const warning = error && describeError(error)
     const outcome = error === undefined ? 'result' : 'error'
-    if (request === undefined) return { name: `${outcome} reply`, warning }
-    this.#pending.splice(this.#pending.indexOf(request), 1)
-    clearTimeout(request.timer)
+    if (call === undefined) return { name: `${outcome} reply`, warning }
+    this.#pending.splice(this.#pending.indexOf(call), 1)
+    clearTimeout(call.timer)
     // The server replaces an earlier join with the same ref, even if the new one fails.
-    if (request.isJoin) this.#endJoin(request.ref, 'replaced')
-    if (request.isJoin && error === undefined) this.#addJoin(request, topics)
-    else if (request.isStream) request.row.end(stateAfter(error))
-    else request.row?.element.remove()
-    const ms = Math.round(performance.now() - request.sentAt)
-    const name = `${request.name} ${request.isStream && error === undefined ? 'end' : outcome}`
-    return { name, tag: `${request.label} · ${ms} ms`, warning }
+    if (call.isJoin) this.#endJoin(call.ref, 'replaced')
+    if (call.isJoin && error === undefined) this.#addJoin(call, topics)
+    else if (call.isStream) call.row.end(stateAfter(error))
+    else call.row?.element.remove()
+    const ms = Math.round(performance.now() - call.sentAt)
+    const name = `${call.name} ${call.isStream && error === undefined ? 'end' : outcome}`
+    return { name, tag: `${call.label} · ${ms} ms`, warning }
   }
 
   #handleEnded ({ $ended, error }) {
@@ -136,7 +133,7 @@ export class RequestTracker {
     }, ACK_DELAY_MS)
   }
 
-  /** Ends all joins, and returns the names of the requests that will get no reply. */
+  /** Ends all joins, and returns the names of the calls that will get no reply. */
   closed () {
     for (const ref of [...this.#joins.keys()]) this.#endJoin(ref, 'disconnected')
     const unanswered = this.#pending.splice(0)
@@ -150,21 +147,21 @@ export class RequestTracker {
   // ── the list
 
   #findPending (ref) {
-    return this.#pending.find((request) => request.ref === ref)
+    return this.#pending.find((call) => call.ref === ref)
   }
 
-  #list (request, state) {
-    request.row ??= new CallRow(request, () => this.#send('leave', { $leave: request.ref }))
-    request.row.start(state)
-    this.element.prepend(request.row.element)
+  #list (call, state) {
+    call.row ??= new CallRow(call, () => this.#send('leave', { $leave: call.ref }))
+    call.row.start(state)
+    this.element.prepend(call.row.element)
   }
 
-  #addJoin (request, topics) {
-    request.topics = topics
-    this.#list(request, 'joined')
-    this.#joins.set(String(request.ref), request)
+  #addJoin (call, topics) {
+    call.topics = topics
+    this.#list(call, 'joined')
+    this.#joins.set(String(call.ref), call)
     // Its `$leave` has crossed the reply, so the server ends it without a further frame.
-    if (request.isLeft) this.#endJoin(request.ref, 'left')
+    if (call.isLeft) this.#endJoin(call.ref, 'left')
   }
 
   /** Returns the join that has ended, or undefined if there was none with this ref. */
@@ -176,17 +173,13 @@ export class RequestTracker {
   }
 }
 
-export function isRequest (message) {
-  return message['x-role'] === 'request' || message['x-role'] === 'join'
-}
-
 /** True for the call of a procedure. */
 export function isCall (message) {
   return message['x-procedure-kind'] !== undefined
 }
 
 /**
- * Adds a ref to the JSON of a request that has none. The ref is random, because handlers may use
+ * Adds a ref to the JSON of a call that has none. The ref is random, because handlers may use
  * it as an idempotency key.
  */
 export function withRef (text) {
@@ -195,14 +188,6 @@ export function withRef (text) {
   const [random] = crypto.getRandomValues(new BigUint64Array(1))
   // If the text has an empty ref, this later property overrides it.
   return appendField(text, 'ref', random.toString(36))
-}
-
-/** Returns what tells a request from others with the same name. */
-function summarize (message, { ref, since, ...fields }) {
-  if (isCall(message)) return JSON.stringify(fields.input) ?? ''
-  // The name already shows the discriminator.
-  const shown = Object.values(fields).filter((field) => field !== message.name)
-  return JSON.stringify(shown).slice(1, -1)
 }
 
 /** Returns the state of a stream after its reply. */
