@@ -50,9 +50,9 @@ void t.test('a call says that the upgrade was rejected', async (t) => {
   await t.rejects(client.api.now(), { message: /the upgrade was refused[^]*404/ })
 })
 
-void t.test('a test that writes calls by hand reads the frames as they were sent', async (t) => {
+void t.test('a test that writes calls by hand reads their replies, with dates', async (t) => {
   const client = await (await start(t))()
   client.sendRaw('{"$call":"now","ref":1}')
-  const frame = { $reply: 1, result: { at: at.toISOString() }, $dates: { result: { at: 1 } } }
+  const frame = { $reply: 1, result: { at }, $dates: { result: { at: 1 } } }
   t.strictSame(await client.next(), frame)
 })
