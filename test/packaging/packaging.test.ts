@@ -93,8 +93,8 @@ void t.test('the package', { skip: skipOnWindows('Installing with symlinks') }, 
   await t.test('has the built files, and no sources', async (t) => {
     const files = await readdir(join(dir, 'node_modules/fastify-websock'))
     t.strictSame(files.sort(), [
-      'CHANGELOG.md', 'LICENSE', 'README.md', 'SECURITY.md', 'UPGRADING.md', 'dist', 'docs',
-      'example', 'package.json'
+      'CHANGELOG.md', 'LICENSE', 'README.md', 'SECURITY.md', 'dist', 'docs', 'example',
+      'package.json'
     ])
     const pages = await readdir(join(dir, 'node_modules/fastify-websock/docs/guides'))
     t.ok(pages.includes('authentication.md'))
