@@ -2,9 +2,10 @@
 import { Type, type TypeBoxTypeProvider } from '@fastify/type-provider-typebox'
 import { WebSocket } from 'ws'
 import {
-  connect, join, type Client, type ClientError, type ClientOptions, type ClientState, type Codec,
-  type QueueOptions, type ReplyError, type SendResult
+  connect, type Client, type ClientOptions, type ClientState, type Codec, type QueueOptions,
+  type SendResult
 } from '../../src/client/index.ts'
+import { withPolling } from '../../src/client/polling/index.ts'
 import { withTypeProvider, type ContractOf } from '../../src/index.ts'
 import { expectType } from './expect.ts'
 
@@ -82,10 +83,21 @@ connect('ws://x', { queue: { maxBytes: 1, messagesPerSecond: 5 } })
 connect('ws://x', { queue: { messagesPerSeconds: 5 } })
 
 export function readOptions (options: ClientOptions<ByHand, 'type', 'id'>): QueueOptions {
-  const encoded: string | Uint8Array | undefined = options.codec?.encode({ type: 'ping' })
   expectType<number | undefined>()(options.queue?.messagesPerSecond)
-  return options.queue ?? { maxBytes: encoded?.length ?? 0 }
+  return options.queue ?? {}
 }
+
+// @ts-expect-error -- `messagesPerSecond` is missing
+export const queue: Required<QueueOptions> = { maxMessages: 1, maxBytes: 1, policy: 'refuse' }
+
+connect('ws://x', { ping: true })
+connect('ws://x', { ping: { intervalMs: 5 } })
+// @ts-expect-error -- a misspelt option
+connect('ws://x', { ping: { interval: 5 } })
+
+connect('ws://x', { WebSocket: withPolling(WebSocket, { headers: {} }) })
+// @ts-expect-error -- a misspelt option
+withPolling(WebSocket, { header: {} })
 
 export function withCodecs (codec: Codec, bySubprotocol: Record<string, Codec>): void {
   connect('ws://x', { codec })
@@ -100,39 +112,5 @@ export function withCodecs (codec: Codec, bySubprotocol: Record<string, Codec>):
   })
 }
 
-// Replies and joins of a handwritten contract.
-interface Shop {
-  send: { event: 'buy', item: string } | { event: 'cancel' } | { event: 'open', id: string } |
-  { event: 'typing' }
-  receive: { event: 'line', text: string }
-  replies: { buy: number, cancel: null }
-  joins: { open: { title: string } }
-}
-
-export async function shop (client: Client<Shop>): Promise<void> {
-  expectType<number>()(await client.request({ event: 'buy', item: 'tea' }))
-  expectType<null>()(await client.request({ event: 'cancel', ref: 7 }, { retry: true }))
-  // @ts-expect-error -- `item` is missing
-  await client.request({ event: 'buy' })
-  // @ts-expect-error -- has no reply
-  await client.request({ event: 'typing' })
-  // @ts-expect-error -- a join is not a request
-  await client.request({ event: 'open', id: 'a' })
-
-  const room = join(client, { event: 'open', id: 'a' }, {
-    onJoin: ({ result }) => expectType<{ title: string }>()(result),
-    onMessage: (message) => expectType<Shop['receive']>()(message),
-    onError: (error) => expectType<ReplyError | ClientError>()(error)
-  })
-  join(client, { event: 'open', id: 'a' }, { since: room.position })
-  // @ts-expect-error -- a request is not a join
-  join(client, { event: 'buy', item: 'tea' })
-  // @ts-expect-error -- `id` is missing
-  join(client, { event: 'open' })
-}
-
-// Without a contract, any request and any join compiles.
+// Without a contract, any request compiles.
 void connect('ws://x').request({ event: 'buy' }).then((result) => expectType<unknown>()(result))
-join(connect('ws://x'), { event: 'open' }, {
-  onJoin: ({ result }) => expectType<unknown>()(result)
-})

@@ -42,6 +42,18 @@ postgresEngine(new Pool(), { schema: 'app', pollMs: 10 }) satisfies Engine
 // @ts-expect-error -- one connection instead of a pool
 postgresEngine(new Client())
 
+// A custom engine needs no log, and its `details` can have any type.
+export class Bus implements Engine {
+  readonly name = 'bus'
+  readonly maxPayloadBytes = 1000
+  readonly details = 'bus.local'
+  async start (): Promise<void> {}
+  async subscribe (): Promise<void> {}
+  async unsubscribe (): Promise<void> {}
+  async publish (): Promise<void> {}
+  async stop (): Promise<void> {}
+}
+
 const orders = topic<{ Message: { id: number } }>('orders', { keep: { messages: 10, ms: 1_000 } })
 encodeBroadcast(orders, { id: 1 }, { id: ['order', 1] }) satisfies string
 // @ts-expect-error -- not a message of this topic

@@ -12,26 +12,27 @@ const cards = {
     z.object({ event: z.literal('count') }),
     z.object({ event: z.literal('touch') })
   ]),
-  send: z.object({ event: z.literal('touched') }),
-  replies: { count: z.object({ cards: z.number() }) }
+  send: z.discriminatedUnion('event', [
+    z.object({ event: z.literal('counted'), cards: z.number() }),
+    z.object({ event: z.literal('touched') })
+  ])
 }
 const onCards: Callbacks<typeof cards> = {
-  count: (_message, _state, ws) => ws.reply({ cards: 3 }),
+  count: (_message, _state, ws) => ws.push({ event: 'counted', cards: 3 }),
   touch: (_message, _state, ws) => ws.push({ event: 'touched' })
 }
 
 const rooms = {
   receive: z.object({ event: z.literal('open') }),
-  send: z.object({ event: z.literal('said') }),
-  joins: { open: z.string() }
+  send: z.object({ event: z.literal('opened'), user: z.string() })
 }
-const onRooms: Callbacks<typeof rooms> = { open: (_message, { user }, ws) => ws.reply(user) }
+const onRooms: Callbacks<typeof rooms> = {
+  open: (_message, { user }, ws) => ws.push({ event: 'opened', user })
+}
 
 const merged = {
   receive: z.discriminatedUnion('event', [cards.receive, rooms.receive]),
-  send: z.union([cards.send, rooms.send]),
-  replies: cards.replies,
-  joins: rooms.joins
+  send: z.union([cards.send, rooms.send])
 }
 
 withTypeProvider<ZodTypeProvider>().defineWebsocketRoute({
@@ -43,11 +44,10 @@ withTypeProvider<ZodTypeProvider>().defineWebsocketRoute({
 })
 
 type Changed<Change> = Callbacks<Omit<typeof merged, keyof Change> & Change>
-type Longer = z.ZodObject<{ cards: z.ZodNumber, columns: z.ZodNumber }>
+type OpenById = z.ZodObject<{ event: z.ZodLiteral<'open'>, id: z.ZodString }>
+declare const openById: Changed<{ receive: OpenById }>['open']
 
-// @ts-expect-error the route's reply has another field
-export const count: Changed<{ replies: { count: Longer } }>['count'] = onCards.count
-// @ts-expect-error the route declares a request, and this callback does not reply
-export const touch: Changed<{ replies: { touch: z.ZodNull } }>['touch'] = onCards.touch
-// @ts-expect-error the route does not declare a join
-export const open: Changed<{ joins: {} }>['open'] = onRooms.open
+// @ts-expect-error the route cannot send what this callback sends
+export const count: Changed<{ send: typeof rooms.send }>['count'] = onCards.count
+// @ts-expect-error the route's message lacks a field that this callback reads
+export const open: Callbacks<typeof merged>['open'] = openById

@@ -8,8 +8,7 @@ import {
   type WebsocketRouteHandler, type WebsocketShorthandOptions, type WebsocketTypes
 } from '../../src/index.ts'
 
-// Generic code that compiled before handlers had procedures. The conditions on their type stay
-// unresolved in it.
+// Generic code around handlers. The conditions on the type of their procedures stay unresolved.
 
 const app = Fastify()
 

@@ -18,9 +18,7 @@ app.get('/', {
   schema: {
     websocket: {
       receive: typed<{ event: 'say' } | { event: 'open' }>(),
-      send: typed<object>(),
-      replies: { say: typed<null>() },
-      joins: { open: typed<null>() }
+      send: typed<object>()
     }
   },
   websocketHandler: {
@@ -34,12 +32,10 @@ app.get('/', {
           ws.send({})
           ws.run(() => ws.ask({}))
           ws.append(room, {}, { id: '' })
-          return ws.replyLater(() => null)
         },
         open (_message, _state, ws) {
           ws.subscribe('a')
           ws.follow(room)
-          return ws.reply()
         }
       }
     }
@@ -66,8 +62,8 @@ void t.test('every public export and member has documentation', async (t) => {
 /** Each pattern ends with the name that the mouse is over. */
 const MAIN_NAMES = [
   'ws.ok', 'ws.push', 'ws.stop', 'ws.send', 'ws.run', 'ws.ask', 'ws.subscribe', 'ws.follow',
-  'ws.append', 'ws.reply', 'ws.replyLater', 'websock.broadcast', 'websock.subscribe', '= topic',
-  '  init', '  mapError', '  handleIn', '  handleInfo', '  on', ', defineWebsocketRoute'
+  'ws.append', 'websock.broadcast', 'websock.subscribe', '= topic', '  init', '  mapError',
+  '  handleIn', '  handleInfo', '  on', ', defineWebsocketRoute'
 ]
 
 void t.test('hovering over the main names shows a description and an example', async (t) => {
@@ -83,7 +79,7 @@ void t.test('hovering over the main names shows a description and an example', a
 })
 
 void t.test('hovering over the keys of an inline schema shows a description', async (t) => {
-  for (const key of ['websocket', 'receive', 'send', 'replies', 'joins', 'answer']) {
+  for (const key of ['websocket', 'receive', 'send', 'answer']) {
     const info = service.getQuickInfoAtPosition(SAMPLE_PATH, SAMPLE.indexOf(` ${key}:`) + 1)
     t.not(ts.displayPartsToString(info?.documentation), '', key)
   }
@@ -189,8 +185,7 @@ function isMemberName (name: ts.Identifier): boolean {
 }
 
 function isDocumented (symbol: ts.Symbol): boolean {
-  return symbol.getDocumentationComment(checker).length > 0 ||
-    symbol.getJsDocTags(checker).some(({ name }) => name === 'deprecated')
+  return symbol.getDocumentationComment(checker).length > 0
 }
 
 function locate (symbol: ts.Symbol): string {

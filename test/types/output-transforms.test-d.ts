@@ -92,31 +92,33 @@ export const valibot = withValibot.query({
 })
 same<true, Gets<typeof valibot, { at?: string | undefined, tags: string[] }>>(true)
 
-// As in 0.6.0, a handler may be declared with the output type if such a value can be an input.
+// A handler returns the input type, also where it overlaps with the output type.
 const orNull = z.string().transform((text) => text || null)
 const Account = z.object({ name: z.string(), hash: z.string(), bio: z.string().nullable() })
-const Overlapping = z.object({
-  nick: orNull,
-  late: orNull.optional(),
-  list: z.array(orNull),
-  byId: z.record(z.string(), orNull),
-  hidden: Account.transform(({ name }) => ({ name })),
-  mixed: Account.transform(({ name, bio }) => ({ name, bio: bio ?? undefined }))
-})
-declare const stored: z.output<typeof Overlapping>
-procedure.query({ output: Overlapping, handler: async () => stored })
+const Profile = z.object({ nick: orNull, list: z.array(orNull) })
+declare const given: z.input<typeof Profile>
+declare const parsed: z.output<typeof Profile>
+procedure.query({ output: Profile, handler: async () => given })
+// @ts-expect-error the schema would reject null
+procedure.query({ output: Profile, handler: async () => parsed })
+// @ts-expect-error the schema would reject null
 procedure.query({ output: orNull, handler: (): z.output<typeof orNull> => 'Ada' })
-procedure.stream({ message: Overlapping, async * handler () { yield stored } })
+// @ts-expect-error the schema would reject null
+procedure.stream({ message: Profile, async * handler () { yield parsed } })
 procedure.join({
-  message: Overlapping,
-  errors: { NO: Overlapping },
+  message: Profile,
+  errors: { NO: Profile },
   handler (_input, call) {
-    call.send(stored)
-    throw call.error('NO', stored)
+    call.send(given)
+    // @ts-expect-error the schema would reject null
+    call.send(parsed)
+    // @ts-expect-error the schema would reject null
+    throw call.error('NO', parsed)
   }
 })
 withValibot.query({
   output: v.object({ nick: v.pipe(v.string(), v.transform((text) => text || null)) }),
+  // @ts-expect-error the schema would reject null
   handler: (): { nick: string | null } => ({ nick: 'Ada' })
 })
 

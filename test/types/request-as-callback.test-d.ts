@@ -24,18 +24,6 @@ adding.mutate({ event: 'add', a: 1 })
 expectType<Sum>()(adding.data)
 expectType<Promise<Sum>>()(withLogging(calculator.request)({ event: 'add', a: 1, b: 2 }))
 expectType<Promise<Sum>>()(null as unknown as ReturnType<typeof calculator.request>)
-expectType<Promise<Sum>>()(calculator.request<'add'>({ event: 'add', a: 1, b: 2 }))
-
-// With `replies`, the result depends on the kind, also through a wrapper.
-interface Shop {
-  send: { event: 'buy', item: string } | { event: 'cancel' }
-  receive: never
-  replies: { buy: number, cancel: null }
-}
-const shop = connect<Shop>('ws://x')
-
-expectType<Promise<number>>()(shop.request({ event: 'buy', item: 'tea' }))
-expectType<Promise<number>>()(withLogging(shop.request)({ event: 'buy', item: 'tea' }))
 
 expectType<unknown>()(useMutation({ mutationFn: connect('ws://x').request }).data)
 

@@ -86,12 +86,12 @@ export async function prefetch (): Promise<void> {
   await queryClient.prefetchInfiniteQuery(list)
 }
 
-// Without `skipToken`, the types are those of 0.6.0.
-type Released<Output> =
+// Without `skipToken`, `queryFn` is always a function.
+type Unskipped<Output> =
   { queryKey: unknown[], queryFn: (context: { signal: AbortSignal }) => Promise<Output> }
-same<ReturnType<typeof queryOf>, Released<unknown>>(true)
-same<ReturnType<typeof queryOf<string, number>>, Released<number>>(true)
-expectType<Released<string>>()(queryOf(api.tickets.get, JSON.parse('{}')))
+same<ReturnType<typeof queryOf>, Unskipped<unknown>>(true)
+same<ReturnType<typeof queryOf<string, number>>, Unskipped<number>>(true)
+expectType<Unskipped<string>>()(queryOf(api.tickets.get, JSON.parse('{}')))
 
 export function useAnyQuery<Input, Output> (query: QueryReference<Input, Output>, input: Input) {
   return useSuspenseQuery(queryOf(query, input))
@@ -101,7 +101,7 @@ export function useAnyQuery<Input, Output> (query: QueryReference<Input, Output>
 declare function logged<Args extends unknown[], Result> (
   run: (...args: Args) => Result
 ): (...args: Args) => Result
-expectType<Released<string>>()(logged(queryOf)(api.tickets.get, { id: 1 }))
+expectType<Unskipped<string>>()(logged(queryOf)(api.tickets.get, { id: 1 }))
 
 export const queryOfTenant: typeof queryOf = (query, input) => {
   const options = queryOf(query, input)
@@ -110,7 +110,7 @@ export const queryOfTenant: typeof queryOf = (query, input) => {
 
 declare const byName: QueryReference<string, number>
 declare const byDay: QueryReference<Date, number>
-expectType<Released<number>>()(queryOf(byDay, new Date()))
+expectType<Unskipped<number>>()(queryOf(byDay, new Date()))
 
 export function useSkippedValues (): void {
   useQuery(queryOf(byName, id ? 'ann' : skipToken))
@@ -121,4 +121,4 @@ export function useSkippedValues (): void {
 export declare const loose: ReturnType<typeof queryOf<string, number>>
 export const literal = queryOf(byName, 'ann')
 declare const either: typeof loose | typeof literal
-expectType<Released<number>>()(either)
+expectType<Unskipped<number>>()(either)

@@ -2,7 +2,8 @@
 import Fastify from 'fastify'
 import { Type, type TypeBoxTypeProvider } from '@fastify/type-provider-typebox'
 import {
-  topic, typed, type Followed, type KeptTopic, type Position, type PresenceEntry, type Topic
+  topic, typed, type CallbackResult, type Followed, type KeptTopic, type Position,
+  type PresenceEntry, type Topic
 } from '../../src/index.ts'
 import { expectType } from './expect.ts'
 
@@ -41,6 +42,14 @@ app.get('/rooms/:room', {
       await ws.follow('kept')
       // @ts-expect-error -- a kept topic cannot exclude the sender
       ws.broadcast(kept, { event: 'said', text: 'hi' })
+
+      await ws.append(kept, { event: 'said', text: 'hi' }, { id: ['ann', 42] })
+      // @ts-expect-error -- the id is required
+      await ws.append(kept, { event: 'said', text: 'hi' })
+      // @ts-expect-error -- a message of another type
+      await ws.append(kept, { event: 'said', text: 1 }, { id: 'a' })
+      // @ts-expect-error -- the topic is not kept
+      await ws.append(room, { event: 'said', text: 'hi' }, { id: 'a' })
     }
   }
 })
@@ -64,6 +73,14 @@ websock.broadcast(infos, { event: 'said', text: 'hi' })
 // @ts-expect-error -- a topic without types accepts nothing
 websock.broadcast(topic('bare'), 'x')
 websock.subscribe(room, { handleInfo (info) { expectType<Tick>()(info) } })
+const unsubscribe = websock.subscribe('untyped', {})
+expectType<() => void>()(unsubscribe)
+websock.subscribe<Tick>('untyped', { handleInfo (info) { expectType<Tick>()(info) } })
+// @ts-expect-error -- the function that unsubscribes is not a result
+export const subscribes: () => CallbackResult<number> = () => websock.subscribe('untyped', {})
+// The position of a broadcast is one, so an arrow callback can end with it.
+export const broadcasts: () => CallbackResult<number> =
+  () => websock.broadcast(kept, { event: 'said', text: 'hi' })
 // @ts-expect-error -- the infos of the topic are not strings
 websock.subscribe(room, { handleInfo (info: string) { void info } })
 expectType<PresenceEntry[]>()(websock.presence(room))
