@@ -27,8 +27,6 @@ interface PartialSnapshot {
 
 /** The copy of another node's entries. It applies that node's heartbeats, deltas and snapshots. */
 export class RemoteReplica extends Replica {
-  /** That node's last heartbeat, which says what its release understands. */
-  lastBeat: Beat | undefined
   /** The number of our ticks since that node's last message. */
   silentTicks = 0
   /** The number of snapshots requested since the replica was last known to be complete. */
@@ -37,6 +35,7 @@ export class RemoteReplica extends Replica {
   ticksSinceRequest = Infinity
   /** The newest version in a heartbeat or a delta. Those arrive in order, unlike snapshots. */
   #announcedVersion = 0
+  #lastBeat: Beat | undefined
   readonly #budgets: RemoteBudgets
   #partial: PartialSnapshot | undefined
   /** Deltas that do not follow this version, oldest first. They may have overtaken a snapshot. */
@@ -51,20 +50,18 @@ export class RemoteReplica extends Replica {
   /** True if that node has newer entries, which only a snapshot can provide. */
   get isBehind (): boolean { return this.version < this.#announcedVersion }
 
-  /** What the replica would be charged without truncation. Infinity if that node does not say. */
+  /** What the replica would be charged without truncation. Infinity before a heartbeat. */
   get completeCost (): number {
     if (!this.isTruncated) return this.cost
-    const { size, bytes } = this.lastBeat ?? {}
-    return size === undefined || bytes === undefined ? Infinity : costOf(bytes, size)
+    const beat = this.#lastBeat
+    return beat === undefined ? Infinity : costOf(beat.bytes, beat.size)
   }
 
   /** The size of that node's snapshot. Before its first heartbeat, the largest is assumed. */
-  get snapshotBytes (): number {
-    return this.lastBeat === undefined ? MAX_NODE_BYTES : this.lastBeat.bytes ?? 0
-  }
+  get snapshotBytes (): number { return this.#lastBeat?.bytes ?? MAX_NODE_BYTES }
 
   receiveBeat (beat: Beat): void {
-    this.lastBeat = beat
+    this.#lastBeat = beat
     // A node's version never decreases, so another node must now be using this name.
     if (beat.version < this.#announcedVersion) this.clear()
     this.#announcedVersion = beat.version
