@@ -17,8 +17,7 @@ const PROGRESS_INTERVAL_MS = 1000
 const MAX_SILENCE_MS = 10_000
 /**
  * A connection reports its downloads this often, if this much has arrived. Behind a proxy, the
- * server's socket shows progress too rarely for a short `stallTimeoutMs`. It is no shorter, because
- * a server of 0.6.0 counts these towards `rateLimit` once it has sent the end of the stream.
+ * server's socket shows progress too rarely for a short `stallTimeoutMs`.
  */
 const DOWNLOAD_INTERVAL_MS = 500
 const DOWNLOAD_BYTES = 16_384

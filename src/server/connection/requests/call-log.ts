@@ -2,7 +2,7 @@ import type { FastifyBaseLogger } from 'fastify'
 import type { ReplyProblem, RequestRef } from '../../../wire/reply.ts'
 import { writeLog, type Log, type LogFields } from '../../log.ts'
 
-/** The message for every error reply, whether to a call or to another request. */
+/** The message for every error reply. */
 export const REQUEST_FAILED = 'a websocket request failed'
 
 /** An input can have thousands of invalid items. */
