@@ -1,7 +1,7 @@
 // The delays between attempts to connect, and giving up.
 import t from 'tap'
 import type { Failure } from '../../src/client/index.ts'
-import { connect, startScripted, until } from './helpers.ts'
+import { connect, ownWebSocket, startScripted, until } from './helpers.ts'
 import { RECONNECT_MS, replace, simulate, Simulation } from './simulation.ts'
 
 const HOUR_MS = 3_600_000
@@ -75,7 +75,11 @@ void t.test('gives up after ten attempts when it has never connected', async (t)
   })
   const client = connect(t, server.url, { firstWaitMs: 1, maxWaitMs: 2 })
   t.strictSame(await until(client, 'closed'), {
-    status: 'closed', code: 1006, reason: 'gave up after 10 attempts: failed'
+    status: 'closed',
+    code: 1006,
+    reason: 'gave up after 10 attempts: failed',
+    // Only the WebSocket class of `ws` reports it.
+    ...'WebSocket' in ownWebSocket && { httpStatus: 403 }
   })
   t.equal(server.upgrades, 10)
 })
