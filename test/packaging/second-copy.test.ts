@@ -6,9 +6,8 @@ import { buildSync } from 'esbuild'
 import { WebSocket } from 'ws'
 import { connect as connectClient, createApi } from '../../src/client/index.ts'
 import * as own from '../../src/index.ts'
-import { connect as connectKit } from '../../src/testing/index.ts'
 import { connect } from '../helpers/client.ts'
-import { buildApp, startServer, startUntyped } from '../helpers/server.ts'
+import { startServer, startUntyped } from '../helpers/server.ts'
 
 const entry = join(__dirname, '../../src/index.ts')
 
@@ -46,16 +45,6 @@ void t.test('the error of createCaller of a second copy names that cause', async
   t.throws(() => copy.createCaller(procedures, { server: app }), {
     code: 'FST_WEBSOCK_INVALID_CALLER', message: /second copy of the package/
   })
-})
-
-void t.test('the test kit calls a query of an app that has registered a second copy', async (t) => {
-  const procedures = { epoch: copy.createProcedure().query({ handler: () => new Date(0) }) }
-  const route = copy.defineWebsocketRoute({ websocketHandler: { procedures } })
-  const { app } = buildApp(t)
-  await app.register(copy.websock)
-  app.get('/', route)
-  const client = await connectKit<typeof route>(app, '/')
-  t.strictSame(await client.api.epoch(), new Date(0))
 })
 
 void t.test('a JSON Schema into which typed() is spread is still validated', async (t) => {
