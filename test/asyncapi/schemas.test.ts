@@ -29,6 +29,11 @@ async function payloadOf (t: any, receive: unknown, { route = {}, prepare, optio
   return { payload: message?.payload, schemas: document.components.schemas, document }
 }
 
+void t.test('the schema `true` becomes a message with any content', async (t) => {
+  const { payload } = await payloadOf(t, true, { valid: true })
+  t.strictSame(payload, {})
+})
+
 void t.test('every kind of recursive schema becomes a component', async (t) => {
   const kids = (ref: string): object => ({
     type: 'object', properties: { kids: { type: 'array', items: { $ref: ref } } }

@@ -125,6 +125,14 @@ void t.test('connect: each join receives the messages of its own topics', async 
   t.strictSame(other.received, [])
 })
 
+void t.test('connect: nextWhere of a join leaves its other messages unread', async (t) => {
+  const { app, client } = await connectToStore(t)
+  const aisle = await client.api.watch({ aisle: 'a' })
+  for (const item of ['tea', 'jam']) app.websock.broadcast('aisle:a', { ...OFFER, item })
+  t.strictSame(await aisle.nextWhere(({ item }) => item === 'jam'), { ...OFFER, item: 'jam' })
+  t.strictSame(await aisle.next(), OFFER)
+})
+
 void t.test('connect: a rejected join rejects with a ReplyError', async (t) => {
   const { client } = await connectToStore(t)
   const joining = client.api.watch({ aisle: 'staff' })

@@ -42,11 +42,11 @@ postgresEngine(new Pool(), { schema: 'app', pollMs: 10 }) satisfies Engine
 // @ts-expect-error -- one connection instead of a pool
 postgresEngine(new Client())
 
-// A custom engine needs no log, and its `details` can have any type.
+// A custom engine needs no log.
 export class Bus implements Engine {
   readonly name = 'bus'
   readonly maxPayloadBytes = 1000
-  readonly details = 'bus.local'
+  readonly details = { host: 'bus.local' }
   async start (): Promise<void> {}
   async subscribe (): Promise<void> {}
   async unsubscribe (): Promise<void> {}
