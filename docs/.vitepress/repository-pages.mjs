@@ -7,8 +7,8 @@ import { extname } from 'node:path'
 const ROOT = new URL('../../', import.meta.url)
 const COPIES = new URL('../repository/', import.meta.url)
 const RECIPES = 'example/recipes/'
-/** These describe earlier versions, which would mislead a search. */
-const RELEASE_NOTES = ['CHANGELOG.md', 'UPGRADING.md']
+/** It names removed APIs, which would mislead a search. */
+const CHANGELOG = 'CHANGELOG.md'
 const NOT_SEARCHED = '---\nsearch: false\n---\n\n'
 const SOURCE_FILE = /\.(ts|yml)$/
 const SOURCE_LINK = /\]\((\/repository\/[^)]+\.(?:ts|yml))\)/g
@@ -19,11 +19,11 @@ export function copyRepositoryPages () {
     .filter((name) => name.endsWith('.md') && name !== 'README.md')
     .map((name) => RECIPES + name)
   mkdirSync(new URL(RECIPES, COPIES), { recursive: true })
-  for (const page of [...RELEASE_NOTES, 'SECURITY.md', ...recipes]) {
+  for (const page of [CHANGELOG, 'SECURITY.md', ...recipes]) {
     const text = read(page)
       .replace(/\]\((\.\.\/)*docs\//g, '](/')
       .replace(/^The code is in \[(.+\.ts)\]\(.+\)\.$/gm, (_line, name) => showRecipe(name))
-    const frontmatter = RELEASE_NOTES.includes(page) ? NOT_SEARCHED : ''
+    const frontmatter = page === CHANGELOG ? NOT_SEARCHED : ''
     writeFileSync(new URL(page, COPIES), frontmatter + text)
   }
   for (const name of names.filter((name) => SOURCE_FILE.test(name))) {
@@ -42,7 +42,7 @@ export function linkRepositoryPages (markdown) {
     state.src = state.src
       .replaceAll('](../../', '](/repository/')
       .replaceAll(`](../${RECIPES}`, `](/repository/${RECIPES}`)
-      .replaceAll('](../UPGRADING.md', '](/repository/UPGRADING.md')
+      .replaceAll(`](../${CHANGELOG}`, `](/repository/${CHANGELOG}`)
       .replace(SOURCE_LINK, (_link, path) => `](${pageOfSource(path)})`)
   })
 }

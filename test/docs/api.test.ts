@@ -7,7 +7,6 @@ import { readPage } from './pages.ts'
 // The API reference is written by hand, because the generic signatures are unreadable when a tool
 // prints them. These tests keep it complete.
 
-const OLDER_IDIOMS = readPage('docs/reference/older-idioms.md')
 const SERVER_API = readPage('docs/reference/server-api.md')
 const PROCEDURE_API = readPage('docs/reference/procedures.md')
 const CLIENT_API = readPage('docs/reference/client-api.md')
@@ -26,8 +25,7 @@ const OBJECTS = [
     prefix: 'ws.',
     members: [
       ...membersOf('server/handler/context.ts', 'BaseContext', 'Context'),
-      ...membersOf('server/handler/topic-context.ts', 'TopicContext'),
-      ...membersOf('server/handler/reply-context.ts', 'JoinContext', 'ReplyContext')
+      ...membersOf('server/handler/topic-context.ts', 'TopicContext')
     ]
   },
   {
@@ -70,7 +68,7 @@ const OBJECTS = [
 
 for (const { name, page, prefix, members } of OBJECTS) {
   void t.test(`the reference has an entry for each member of ${name}`, async (t) => {
-    const entries = entriesOf(page + OLDER_IDIOMS)
+    const entries = entriesOf(page)
     t.strictSame(members.filter((member) => !entries.includes(prefix + member)), [])
   })
 }
@@ -88,14 +86,12 @@ void t.test('the reference has an entry for each export', async (t) => {
   const missing = (exports: object, page: string): string[] =>
     Object.keys(exports).filter((name) => name !== 'default' && !entriesOf(page).includes(name))
   t.strictSame(missing(server, SERVER_API + PROCEDURE_API), [])
-  t.strictSame(missing(client, CLIENT_API + OLDER_IDIOMS), [])
+  t.strictSame(missing(client, CLIENT_API), [])
 })
 
 void t.test('the reference has an entry for each option of the client', async (t) => {
   const options = [
-    ...membersOf(
-      'client/types.ts', 'LinkOptions', 'ClientOptions', 'RequestOptions', 'JoinOptions'
-    ),
+    ...membersOf('client/types.ts', 'LinkOptions', 'ClientOptions', 'RequestOptions'),
     ...membersOf('client/calls/api-types.ts', 'CallOptions', 'StreamOptions', 'JoinRoomOptions')
   ]
   const entries = entriesOf(CLIENT_API).map((entry) => entry.split('.')[0])

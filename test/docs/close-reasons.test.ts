@@ -29,7 +29,7 @@ void t.test('the error reference lists each reason of the server under its code'
   const causes = new Map(tableUnder('Close codes', readPage('docs/reference/errors.md'))
     .map(([name = '', , cause = '']) => [name.replaceAll('`', ''), cause]))
   // The frame parser's strings describe an error, and are not sent.
-  const source = ['connection', 'plugin', 'procedures', 'pubsub', 'replies']
+  const source = ['connection', 'plugin', 'procedures', 'pubsub']
     .map((folder) => readSource(`src/server/${folder}`))
     .join('\n')
   const defined = [...source.matchAll(SERVER_REASON)]

@@ -1,165 +1,115 @@
-// The pitfalls that the manual warns of. They stay, because programs may depend on the behaviour.
+// The pitfalls that the manual warns of.
 import t from 'tap'
-import { join } from '../../src/client/index.ts'
+import { createApi, joinRoom } from '../../src/client/index.ts'
 import { topic, typed } from '../../src/index.ts'
 import { openClient } from '../example/helpers.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { startUntyped, type Teardown } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
-import { start, statusError, type Callback, type RouteSpec } from '../requests/helpers.ts'
+import { brief, procedure, start, statusError } from '../procedures/server.ts'
 
 const KEEP = { messages: 100, ms: 60_000 }
 
-void t.test("an unrelated failure undoes a task's subscription", async (t) => {
-  const [failing, subscribed] = [gate(), gate()]
-  const { peer, websock } = await start(t, {
-    requests: {
-      watch: (_message, _state, ws) => ws.replyLater(async () => {
-        await failing.opened
-        ws.subscribe('news')
-        subscribed.open()
-        return 'watching'
-      }),
-      async unrelated () {
-        failing.open()
-        await subscribed.opened
-        throw statusError(403)
-      }
+void t.test("a guard's subscription precedes the reply, and outlasts a failure", async (t) => {
+  const [started, checked] = [gate(), gate()]
+  const watch = procedure.mutation({
+    async handler () {
+      started.open()
+      await checked.opened
+      throw statusError(403)
     }
   })
-  peer.send({ event: 'watch', ref: 'a' })
-  peer.send({ event: 'unrelated', ref: 'b' })
-  t.ok((await peer.take(2)).some(({ result }) => result === 'watching'))
-  websock.broadcast('news', { n: 1 })
-  t.strictSame(await peer.rest(), [])
-})
-
-void t.test('a branch that subscribes after its request has failed stays subscribed', async (t) => {
-  const loaded = gate()
-  const { peer, websock } = await start(t, {
-    requests: {
-      watch: (_message, _state, ws) => Promise.all([
-        Promise.reject(statusError(403)),
-        loaded.opened.then(() => ws.subscribe('news'))
-      ])
-    }
+  const { peer, websock } = await start(t, { watch }, {
+    schemas: { send: typed() },
+    handler: { guard (_call, _state, ws) { ws.subscribe('news') } }
   })
-  t.match(await peer.ask({ event: 'watch', ref: 'a' }), { error: { statusCode: 403 } })
-  loaded.open()
-  await turns()
-  websock.broadcast('news', { n: 1 })
-  t.strictSame(await peer.rest(), [{ n: 1 }])
-})
-
-void t.test("a callback's subscription delivers before the check in its task", async (t) => {
-  const checked = gate()
-  const { peer, websock } = await start(t, {
-    requests: {
-      watch (_message, _state, ws) {
-        ws.subscribe('news')
-        return ws.replyLater(async () => {
-          await checked.opened
-          throw statusError(403)
-        })
-      }
-    }
-  })
-  peer.send({ event: 'watch', ref: 'a' })
-  await peer.rest()
+  peer.call('watch', 'a')
+  await started.opened
   websock.broadcast('news', { n: 1 })
   checked.open()
-  t.match(await peer.take(2), [{ n: 1 }, { error: { statusCode: 403 } }])
+  t.strictSame((await peer.take(2)).map(brief), ['{"n":1}', 'a 403'])
+
+  websock.broadcast('news', { n: 2 })
+  t.strictSame(await peer.rest(), ['{"n":2}'])
 })
 
-/** A route whose join `open` follows the topic, and replays its newest message. */
-function following (room: object): RouteSpec {
-  return {
-    joins: {
-      async open ({ since }, _state, ws) {
-        await ws.follow(room, since, { last: 1 })
-        return ws.reply()
+void t.test('what handleInvalid subscribes to or tracks outlasts the 400 of a call', async (t) => {
+  const { peer, websock } = await start(t, {}, {
+    schemas: { send: typed() },
+    handler: {
+      handleInvalid (_problem, _state, ws) {
+        ws.subscribe('news')
+        ws.track('readers', 'ann')
       }
     }
-  }
+  })
+  t.equal(brief(await peer.ask('missing')), 'missing 400')
+  websock.broadcast('news', { n: 1 })
+  t.strictSame(await peer.rest(), ['{"n":1}'])
+  t.strictSame(websock.presence('readers').map(({ key }) => key), ['ann'])
+})
+
+/** A join that follows the topic, and replays its newest message. */
+function following (room: object): object {
+  return procedure.join({
+    message: typed(),
+    async handler (_input, call) { await call.follow(room, { last: 1 }) }
+  })
 }
 
 void t.test('a client reads more history than last by editing its position', async (t) => {
   const room = topic<{ Message: object }>('room', { keep: KEEP })
-  const { peer, websock } = await start(t, following(room))
+  const { peer, websock } = await start(t, { open: following(room) })
   for (const n of [1, 2, 3, 4]) await websock.broadcast(room, { n })
-  const { position } = await peer.ask({ event: 'open', ref: 'a' })
-  t.strictSame((await peer.rest()).map(({ n }) => n), [4])
+  const { position } = await peer.enter('open', 'a')
+  t.strictSame(await peer.rest(), ['broadcast {"n":4}'])
 
   // The position is that of the third message, and contains a counter.
   const since = position.replace(/(?<=\.)\d+/, (counter: string) => Number(counter) - 2)
-  t.match(await peer.ask({ event: 'open', ref: 'b', since }), { recovered: true })
-  t.strictSame((await peer.rest()).map(({ n }) => n), [2, 3, 4])
+  peer.send({ $call: 'open', kind: 'join', ref: 'b', since })
+  t.hasStrict(await peer.next(), { recovered: true })
+  t.strictSame(await peer.rest(), [2, 3, 4].map((n) => `broadcast {"n":${n}}`))
 })
 
-/** Joins a board with the ref `a`, and then blocks the mailbox with the request `b`. */
+/** Joins a board with the ref `a`, and then blocks the mailbox with the mutation `b`. */
 async function joinAndBlock (t: Teardown) {
   const [started, finished] = [gate(), gate()]
-  const handleInfo: Callback = (_info, _state, ws) => { ws.unsubscribe('board') }
-  const { peer, websock } = await start(t, {
-    joins: {
-      open (_message, _state, ws) {
-        ws.subscribe('board')
-        return ws.reply()
-      }
-    },
-    requests: {
-      async slow (_message, _state, ws) {
-        started.open()
-        await finished.opened
-        return ws.reply()
-      }
-    },
-    handler: { handleInfo }
+  const open = procedure.join({
+    message: typed(),
+    async handler (_input, call) { await call.subscribe('board') }
   })
-  await peer.ask({ event: 'open', ref: 'a' })
-  peer.send({ event: 'slow', ref: 'b' })
+  const slow = procedure.mutation({
+    async handler () {
+      started.open()
+      await finished.opened
+    }
+  })
+  const { peer, websock } = await start(t, { open, slow }, {
+    handler: {
+      init (_args, ws) { ws.subscribe('removals') },
+      handleInfo (name, _state, ws) { ws.unsubscribe(name) }
+    }
+  })
+  await peer.enter('open', 'a')
+  peer.call('slow', 'b')
   await started.opened
   return { peer, websock, unblock: finished.open }
 }
 
-void t.test("a revocation by info waits behind the client's own requests", async (t) => {
+void t.test("a revocation by info waits behind the client's own calls", async (t) => {
   const { peer, websock, unblock } = await joinAndBlock(t)
-  websock.publish('board', 'revoked')
+  websock.publish('removals', 'board')
   websock.broadcast('board', { n: 1 })
-  t.match(await peer.next(), { n: 1 })
   unblock()
-  t.match(await peer.take(2), [{ $reply: 'b' }, { $ended: 'a' }])
+  t.strictSame(await peer.rest(), ['broadcast {"n":1}', 'b ok', 'a ended 403'])
 })
 
-void t.test("revoke does not wait behind the client's own requests", async (t) => {
+void t.test("revoke does not wait behind the client's own calls", async (t) => {
   const { peer, websock, unblock } = await joinAndBlock(t)
   await websock.revoke('board')
   websock.broadcast('board', { n: 1 })
   unblock()
-  t.match(await peer.take(2), [{ $ended: 'a' }, { $reply: 'b' }])
-})
-
-void t.test('replyLater retains maxTasks results for a client that does not read', async (t) => {
-  const [maxTasks, resultBytes] = [40, 1_000_000]
-  const finished = gate()
-  const contexts: Array<{ bufferedBytes: number }> = []
-  const { peer } = await start(t, {
-    options: { maxTasks },
-    requests: {
-      report (_message, _state, ws) {
-        contexts.push(ws)
-        return ws.replyLater(() => finished.opened.then(() => 'x'.repeat(resultBytes)))
-      }
-    }
-  })
-  for (let ref = 1; ref <= maxTasks; ref++) peer.send({ event: 'report', ref })
-  await until(() => contexts.length === maxTasks)
-  peer.client.socket.pause()
-  finished.open()
-  await turns()
-  // The kernel's buffers have accepted the rest.
-  t.ok((contexts[0]?.bufferedBytes ?? 0) > maxTasks * resultBytes / 2)
-  peer.client.socket.terminate()
+  t.strictSame(await peer.rest(), ['a ended 403', 'b ok'])
 })
 
 /** Returns what a client receives after it has sent a forged question through a relay. */
@@ -200,13 +150,20 @@ void t.test('a relay passes on a forged question and its answer, unless it nests
 for (const [position, isRecovered] of [['position', false], ['cursor', true]] as const) {
   void t.test(`with keep.field, the option position: '${position}' decides recovery`, async (t) => {
     const room = topic<{ Message: object }>('room', { keep: { ...KEEP, field: 'cursor' } })
-    const { server, websock } = await start(t, following(room))
-    await websock.broadcast(room, { n: 1 })
-    const proxy = await startProxy(t, server.port)
-    const client = openClient(t, `ws://127.0.0.1:${proxy.port}/`, { position })
     const recoveries: boolean[] = []
-    join(client, { event: 'open' }, {
-      onJoin: ({ recovered }) => recoveries.push(recovered),
+    const { app, port } = await startUntyped(t, {
+      schema: { websocket: { send: typed() } },
+      websocketHandler: {
+        async init ({ query }, ws) {
+          const { recovered } = await ws.follow(room, query.since, { last: 1 })
+          recoveries.push(recovered)
+        }
+      }
+    })
+    await app.websock.broadcast(room, { n: 1 })
+    const proxy = await startProxy(t, port)
+    openClient(t, ({ position = '' }) => `ws://127.0.0.1:${proxy.port}/?since=${position}`, {
+      position,
       onMessage: () => { if (recoveries.length === 1) proxy.cut() }
     })
     await until(() => recoveries.length === 2)
@@ -214,20 +171,17 @@ for (const [position, isRecovered] of [['position', false], ['cursor', true]] as
   })
 }
 
-void t.test('client.on fires once for each join of a kept topic', async (t) => {
-  const room = topic<{ Message: object }>('room', { keep: KEEP })
-  const { server, websock } = await start(t, following(room))
-  const client = openClient(t, server.url('/'))
-  const counts = { joins: 0, messages: 0, listener: 0 }
-  client.on('said', () => counts.listener++)
-  for (let copy = 0; copy < 2; copy++) {
-    join(client, { event: 'open' }, {
-      onJoin: () => counts.joins++,
-      onMessage: () => counts.messages++
-    })
-  }
-  await until(() => counts.joins === 2)
-  await websock.broadcast(room, { event: 'said' })
-  await until(() => counts.messages === 2)
-  t.equal(counts.listener, 2)
+void t.test('a join recovers without the option position, whatever keep.field is', async (t) => {
+  const room = topic<{ Message: object }>('room', { keep: { ...KEEP, field: 'cursor' } })
+  const { server, websock } = await start(t, { open: following(room) })
+  await websock.broadcast(room, { n: 1 })
+  const proxy = await startProxy(t, server.port)
+  const api: any = createApi(openClient(t, `ws://127.0.0.1:${proxy.port}/`))
+  const recoveries: boolean[] = []
+  joinRoom(api.open, undefined, {
+    onJoin: ({ recovered }) => recoveries.push(recovered),
+    onMessage: () => { if (recoveries.length === 1) proxy.cut() }
+  })
+  await until(() => recoveries.length === 2)
+  t.strictSame(recoveries, [false, true])
 })

@@ -34,7 +34,7 @@ void t.test('examples share no topic by accident', async (t) => {
   const recipes = readdirSync(join(ROOT, RECIPES))
     .filter((name) => name.endsWith('.ts'))
     .map((name) => `${RECIPES}/${name}`)
-  const pages = PACKED_PAGES.filter((page) => !['CHANGELOG.md', 'UPGRADING.md'].includes(page))
+  const pages = PACKED_PAGES.filter((page) => page !== 'CHANGELOG.md')
 
   const filesByTopic = new Map([[inboxOf('*'), ['docs/guides/broadcasting.md']]])
   for (const file of [...pages, ...recipes]) {
