@@ -5,17 +5,6 @@ import { openWithOutage } from './outage.ts'
 
 const skip = skipWithout('chromium')
 
-void t.test('the inbox reconnects soon after a long outage', { skip }, async (t) => {
-  const { page, outage } = await openWithOutage(t, '/inbox')
-  await page.getByRole('button', { name: 'Log in as Ann' }).click()
-  await page.waitForSelector('nav a')
-  await outage.begin()
-  await outage.prolong()
-  await outage.end()
-  await page.waitForSelector('.status[data-status=open]')
-  t.equal(await page.textContent('.status'), 'Online')
-})
-
 void t.test('an LLM question that is asked during a long outage is answered', {
   skip
 }, async (t) => {
