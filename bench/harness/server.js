@@ -108,7 +108,7 @@ class Server {
  * and the clients connect to the last.
  */
 async function startServer ({
-  server, options, runtime = 'node', socketIo = false, joins, compresses = false,
+  server, options, runtime = 'node', socketIo = false, joins = false, compresses = false,
   polls = false, isHttp = false, nodes = [{}], relays = false
 }) {
   if (runtime === 'bun' && !existsSync(BUN)) throw new Error('Bun is not installed')

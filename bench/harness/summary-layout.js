@@ -43,7 +43,6 @@ const THROUGHPUT = {
 }
 
 const REQUEST_PEERS = {
-  replies: 'ours, replies, zod',
   mutation: 'ours, mutation, zod',
   query: 'ours, query, zod',
   typeBox: 'ours, mutation, TypeBox',
@@ -54,7 +53,6 @@ const REQUEST_PEERS = {
 const REQUESTS = {
   title: 'Requests and replies',
   columns: {
-    replies: '`replies`, zod',
     mutation: 'mutation, zod',
     query: 'query, zod',
     typeBox: 'mutation, TypeBox',
@@ -95,25 +93,22 @@ const STREAMS = {
   ].map(([workload, table]) => ({ workload, table, rows: STREAM_PEERS, show: 'value' }))
 }
 
-const JOIN_APIS = { procedure: 'ours, procedure', joins: 'ours, joins' }
-const KEPT_JOIN_APIS = {
-  procedure: 'ours, procedure, with history',
-  joins: 'ours, joins, with history'
-}
+const JOIN = { ours: 'ours, join' }
+const KEPT_JOIN = { ours: 'ours, join, with history' }
 
 const JOINS = {
   title: 'Joins',
-  columns: { procedure: 'Procedure', joins: '`joins`' },
+  columns: { ours: 'fastify-websock' },
   lines: [
     ['CPU time of a fan-out to 1,000, against `ws.subscribe`', 'joins, plain', 'ratio'],
     ['CPU time of a fan-out to 1,000 with history, against `ws.follow`', 'joins', 'ratio'],
     ['heap per join, bytes', 'join-memory', 'value'],
-    ['heap per join with history, bytes', 'join-memory', 'value', KEPT_JOIN_APIS],
+    ['heap per join with history, bytes', 'join-memory', 'value', KEPT_JOIN],
     ['deployment: time until all have rejoined, ms', 'rejoin', 'value'],
     ['deployment: failed joins', 'rejoin', 'joins'],
     ['deployment with a quarter of a core: time, ms', 'rejoin, throttled', 'value'],
     ['deployment with a quarter of a core: failed joins', 'rejoin, throttled', 'joins']
-  ].map(([workload, table, show, rows = JOIN_APIS]) => ({ workload, table, rows, show }))
+  ].map(([workload, table, show, rows = JOIN]) => ({ workload, table, rows, show }))
 }
 
 const CONNECTION_PEERS = { ...PEERS, ws: 'bare ws' }

@@ -71,11 +71,11 @@ function upgradeRequest (path, compresses) {
 
 /**
  * Resolves with a client after the 101 response, and after socket.io's handshake or a join if the
- * target needs one. `joins` is the `api` of `buildJoin`, and `credentials` is the payload of
+ * target needs one. With `joins` it joins room 0, and `credentials` is the payload of
  * socket.io's CONNECT packet. `client.early` has the bytes that have arrived since the 101.
  */
 function openClient (
-  { port, path, socketIo = false, joins, compresses = false, credentials }, number
+  { port, path, socketIo = false, joins = false, compresses = false, credentials }, number
 ) {
   return new Promise((resolve, reject) => {
     const client = new Client(port, number)
@@ -98,7 +98,7 @@ function openClient (
       if (socketIo && text.indexOf('40{', end) < 0) return
       if (joins && !isHandshakeSent) {
         isHandshakeSent = true
-        client.write(buildJoin(joins, 0))
+        client.write(buildJoin(0))
       }
       if (joins && !text.endsWith('"result":null}')) return
       client.early = text.slice(end + 4)

@@ -49,7 +49,7 @@ serveParent({
     measureFanOut(groups.get(group), { ...buildTrigger(false, count), message: undefined }, times),
   joined: ({ group, count, times }) =>
     measureFanOut(groups.get(group), buildJsonTrigger(count), times),
-  joinRooms: ({ group, api }) => joinRooms(groups.get(group), api),
+  joinRooms: ({ group }) => joinRooms(groups.get(group)),
   async rejoin ({ group, ...options }) {
     const { joined, ...result } = await measureRejoin(options)
     groups.set(group, joined)

@@ -57,12 +57,10 @@ function buildJsonTrigger (count) {
   return { count, request: maskedFrame('text', Buffer.from(request)) }
 }
 
-/** Returns the frame that joins a room. Its ref is the room. `api` is `joins` or `procedures`. */
-function buildJoin (api, room, since) {
-  const join = api === 'joins'
-    ? { event: 'open', room }
-    : { $call: 'open', kind: 'join', input: { room } }
-  return maskedFrame('text', Buffer.from(JSON.stringify({ ...join, ref: `${room}`, since })))
+/** Returns the frame that joins a room. Its ref is the room. */
+function buildJoin (room, since) {
+  const join = { $call: 'open', kind: 'join', input: { room }, ref: `${room}`, since }
+  return maskedFrame('text', Buffer.from(JSON.stringify(join)))
 }
 
 /** Returns a client's close frame and the server's response. */

@@ -9,10 +9,6 @@ const RECEIPT = { item: ORDER.item, total: 12 }
 /** The same request and response in the wire format of each library. */
 const PROTOCOLS = {
   ours: {
-    request: (id) => JSON.stringify({ event: 'buy', ...ORDER, ref: `${id}` }),
-    response: (id) => JSON.stringify({ $reply: `${id}`, result: RECEIPT })
-  },
-  procedures: {
     request: (id) => JSON.stringify({ $call: 'buy', ref: `${id}`, input: ORDER }),
     response: (id) => JSON.stringify({ $reply: `${id}`, result: RECEIPT })
   },

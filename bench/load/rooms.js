@@ -24,25 +24,25 @@ function roomsOf (number, clients) {
   return Array.from({ length: JOINS_PER_CLIENT }, (_, each) => number % step + each * step)
 }
 
-/** Makes open clients join their rooms. `api` is `joins` or `procedures`. */
-async function joinRooms (clients, api) {
+/** Makes open clients join their rooms. */
+async function joinRooms (clients) {
   const failures = { joins: 0 }
   await Promise.all(clients.map((client, number) =>
-    joinAll(client, { api, rooms: roomsOf(number, clients.length), failures })))
+    joinAll(client, { rooms: roomsOf(number, clients.length), failures })))
 }
 
 /**
  * Connects the clients and rejoins their rooms, each from the position in `positions`. `value` is
  * the time in ms until every join has received its reply and the one message that it has missed.
  */
-async function measureRejoin ({ target, clients, api, positions }) {
+async function measureRejoin ({ target, clients, positions }) {
   const failures = { joins: 0, connections: 0 }
   const rejoin = async (number) => {
     await delay(RECONNECT_MS * number / clients)
     for (;;) {
       try {
         const client = await openClient(target, number)
-        await joinAll(client, { api, rooms: roomsOf(number, clients), positions, failures })
+        await joinAll(client, { rooms: roomsOf(number, clients), positions, failures })
         return client
       } catch {
         failures.connections++
@@ -56,8 +56,8 @@ async function measureRejoin ({ target, clients, api, positions }) {
 }
 
 /** Sends all joins at once, and retries those that fail. Rejects if the connection closes. */
-function joinAll (client, { api, rooms, positions, failures }) {
-  const frameOf = (room) => buildJoin(api, room, positions?.[room])
+function joinAll (client, { rooms, positions, failures }) {
+  const frameOf = (room) => buildJoin(room, positions?.[room])
   let awaitedFrames = rooms.length * (positions === undefined ? 1 : 2)
   return new Promise((resolve, reject) => {
     client.onEnd = (reason) => reject(new Error(reason))

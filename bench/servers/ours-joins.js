@@ -7,7 +7,6 @@ const KEEP = { messages: 100, ms: 600_000 }
 const MESSAGE = JSON.parse(sayMessage(0))
 
 const Room = Type.Object({ room: Type.Integer() })
-const Open = Type.Object({ event: Type.Literal('open'), ...Room.properties })
 const Go = Type.Object({ event: Type.Literal('go'), count: Type.Integer() })
 
 /**
@@ -27,21 +26,7 @@ module.exports = {
     }
   },
 
-  joins (context) {
-    const { enter, go } = buildRooms(context)
-    const open = async ({ room, since }, _state, ws) => {
-      await enter(ws, room, ws.id, since)
-      return ws.reply()
-    }
-    return {
-      schema: {
-        websocket: { receive: Type.Union([Open, Go]), send: Say, joins: { open: Type.Null() } }
-      },
-      websocketHandler: { on: { event: { open, go } } }
-    }
-  },
-
-  procedureJoins (context) {
+  join (context) {
     const { enter, go } = buildRooms(context)
     const open = context.websock.createProcedure().join({
       input: Room,
@@ -70,9 +55,9 @@ function buildRooms ({ app, commands, topic, variant: { isKept = false, isTracke
   }))
 
   return {
-    /** `scope` is `ws`, or the `call` of a procedure, which knows `since` itself. */
-    async enter (scope, room, user, since) {
-      if (isKept) await scope.follow(topicOf(room), since)
+    /** `scope` is `ws`, or the `call` of a join, which follows from the client's position. */
+    async enter (scope, room, user) {
+      if (isKept) await scope.follow(topicOf(room))
       else await scope.subscribe(topicOf(room))
       if (isTracked) scope.track(`members ${room}`, user)
     },

@@ -4,21 +4,6 @@ const typeBox = require('./schemas')
 
 /** This library's tasks for `requests` and `streams`. `variant.schemas` is `zod` or `TypeBox`. */
 module.exports = {
-  replies (context) {
-    const { buy, z } = require('./request')
-    const { Order, Receipt } = useSchemas(context)
-    const { Type } = typeBox
-    const receive = context.variant.schemas === 'zod'
-      ? Order.extend({ event: z.literal('buy') })
-      : Type.Object({ event: Type.Literal('buy'), ...Order.properties })
-    return {
-      schema: { websocket: { receive, replies: { buy: Receipt } } },
-      websocketHandler: {
-        on: { event: { buy: async (order, _state, ws) => ws.reply(await buy(order)) } }
-      }
-    }
-  },
-
   /** `variant.kind` is `query` or `mutation`. */
   procedure (context) {
     const { buy } = require('./request')

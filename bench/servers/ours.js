@@ -29,8 +29,7 @@ async function start ({
     app, variant, asynchronous, commands, role, websock, topic: websock.topic, requireFromCheckout
   }))
   await app.listen({ host: '127.0.0.1', port: 0, backlog: 4096 })
-  // Older checkouts, which `--against` can load, lack this method.
-  await app.websock.engineReady?.()
+  await app.websock.engineReady()
   if (role === 'receives') {
     app.websock.subscribe('all', {})
     await app.websock.subscriptionReady('all')

@@ -12,7 +12,7 @@ module.exports = {
     const connections = mode.openConnections
     const measure = async ({ server, row }) => {
       const before = await server.memory()
-      await load.ask('joinRooms', { group: row.name, api: row.api })
+      await load.ask('joinRooms', { group: row.name })
       const after = await server.memory()
       return { value: (after.heap - before.heap) / connections / JOINS_PER_CLIENT }
     }

@@ -55,7 +55,7 @@ async function deploy ({ load, row, clients, cpuShare }) {
     const before = await next.usage()
     if (cpuShare < 1) next.throttle(cpuShare)
     const { value, failures } = await load.ask('rejoin', {
-      group: row.name, target: next.target, clients, api: row.api, positions
+      group: row.name, target: next.target, clients, positions
     })
     const after = await next.usage()
     const cpuPerClient = (after.cpuMicroseconds - before.cpuMicroseconds) / clients

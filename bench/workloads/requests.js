@@ -23,7 +23,7 @@ module.exports = {
           isCpu: true,
           // These servers run more code than an echo, and take longer to reach a steady speed.
           warmUpMs: 2 * context.mode.firstSliceMs,
-          ask: ({ server, protocol = server }) => ['requests', { protocol, inFlight }]
+          ask: ({ server }) => ['requests', { protocol: server, inFlight }]
         })
       }
     }

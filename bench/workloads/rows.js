@@ -41,24 +41,16 @@ const JSON_ROWS = [
   ])
 ]
 
-function repliesRow (schemas) {
-  return { ...OURS, name: `ours, replies, ${schemas}`, options: { variant: { schemas } } }
-}
-
-function procedureRow (kind, schemas) {
-  const options = { variant: { kind, schemas } }
-  return { ...OURS, name: `ours, ${kind}, ${schemas}`, protocol: 'procedures', options }
+function procedureRow (kind, schemas, options) {
+  const variant = { kind, schemas }
+  return { ...OURS, name: `ours, ${kind}, ${schemas}`, options: { ...options, variant } }
 }
 
 /** The zod rows validate request and response. TypeBox serializes the response instead. */
 const REQUEST_ROWS = [
-  ...rowsFor('replies', [
-    repliesRow('zod'),
-    { ...repliesRow('zod'), name: 'ours, replies, zod, again (A/A)', noise: true },
-    repliesRow('TypeBox')
-  ]),
   ...rowsFor('procedure', [
     procedureRow('mutation', 'zod'),
+    { ...procedureRow('mutation', 'zod'), name: 'ours, mutation, zod, again (A/A)', noise: true },
     procedureRow('query', 'zod'),
     procedureRow('mutation', 'TypeBox')
   ]),
@@ -83,14 +75,13 @@ const POLLING_ROWS = [
     SOCKET_IO_POLLING,
     { ...SOCKET_IO_POLLING, name: 'socket.io, polling, again (A/A)', noise: true }
   ]),
-  ...rowsFor('replies', [
+  ...rowsFor('procedure', [
     {
-      ...OURS,
+      ...procedureRow('mutation', 'zod', { plugin: { ...NO_PINGS.plugin, longPolling: true } }),
       name: 'ours, polling',
-      polls: true,
-      options: { plugin: { ...NO_PINGS.plugin, longPolling: true }, variant: { schemas: 'zod' } }
+      polls: true
     },
-    { ...OURS, name: 'ours, WebSocket', options: { ...NO_PINGS, variant: { schemas: 'zod' } } }
+    { ...procedureRow('mutation', 'zod', NO_PINGS), name: 'ours, WebSocket' }
   ])
 ]
 
@@ -163,30 +154,21 @@ const KEPT_ROWS = [
   ...rowsFor('kept', [{ ...OURS, options: NO_PINGS, name: 'ours, a kept topic' }])
 ]
 
-/** Returns a row for `joins` and one for procedures. `variant` is that of `ours-joins.js`. */
-function joinRows (variant, suffix = '') {
-  const options = { ...NO_PINGS, variant }
-  return [
-    ...rowsFor('joins', [{ ...OURS, options, name: `ours, joins${suffix}`, api: 'joins' }]),
-    ...rowsFor('procedureJoins', [
-      { ...OURS, options, name: `ours, procedure${suffix}`, api: 'procedures' }
-    ])
-  ]
+/** `variant` is that of `ours-joins.js`. */
+function joinRow (variant, name = 'ours, join') {
+  return { ...OURS, name, options: { task: 'join', ...NO_PINGS, variant } }
 }
 
 function joinFanOutRows (name, variant) {
   const baseline = { ...OURS, name, options: { ...NO_PINGS, variant } }
   const again = { ...baseline, name: `${name}, again (A/A)`, noise: true }
-  return [
-    ...rowsFor('withoutJoin', [baseline, again]),
-    ...joinRows(variant).map((row) => ({ ...row, joins: row.api }))
-  ]
+  return [...rowsFor('withoutJoin', [baseline, again]), { ...joinRow(variant), joins: true }]
 }
 
 const PLAIN_JOIN_ROWS = joinFanOutRows('ours, subscribe', {})
 const KEPT_JOIN_ROWS = joinFanOutRows('ours, follow', { isKept: true })
-const JOIN_MEMORY_ROWS = [...joinRows({}), ...joinRows({ isKept: true }, ', with history')]
-const REJOIN_ROWS = joinRows({ isKept: true, isTracked: true })
+const JOIN_MEMORY_ROWS = [joinRow({}), joinRow({ isKept: true }, 'ours, join, with history')]
+const REJOIN_ROWS = [joinRow({ isKept: true, isTracked: true })]
 
 const REPLAY_ROWS = rowsFor('replay', [
   { ...BARE_WS, note: 'a loop over an array' },
