@@ -1,6 +1,7 @@
+import { execFile } from 'node:child_process'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { inspect } from 'node:util'
+import { inspect, promisify } from 'node:util'
 import t, { type Test } from 'tap'
 import type { Engine } from '../../src/index.ts'
 import { createFolder, startNats } from '../helpers/brokers.ts'
@@ -9,6 +10,8 @@ import { startEngine } from '../helpers/engines.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { buildApp, type App } from '../helpers/server.ts'
 import { errorOf } from './helpers.ts'
+
+const SERVER = join(__dirname, '../../example/dist/server.js')
 
 const { openEngine } = require('../../example/dist/engine.js') as {
   openEngine: (app: App, variables: NodeJS.ProcessEnv) => Promise<Engine>
@@ -68,13 +71,16 @@ void t.test('the address in NATS_URL', { skip: skipWithout('nats-server') }, asy
     }
   })
 
-  await t.test('can have a wrong login if the server also accepts none', async (t) => {
+  await t.test('fails the start if its login is wrong, even if none is needed', async (t) => {
     const config = join(createFolder(t), 'nats.conf')
     await writeFile(config, 'authorization { users: [{ user: a, password: b }] }\nno_auth_user: a')
-    const { port } = await startNats(t, ['-c', config])
-    t.strictSame(await open(t, `nats://ann:outdated@127.0.0.1:${port}`), [
-      'NATS has rejected the login in NATS_URL: trying without it'
-    ])
+    const host = `127.0.0.1:${(await startNats(t, ['-c', config])).port}`
+    t.strictSame(await open(t, host), [])
+
+    const env = { PORT: '0', NATS_URL: `nats://ann:wrong@${host}` }
+    const running = promisify(execFile)(process.execPath, [SERVER], { env })
+    t.teardown(() => running.child.kill('SIGKILL'))
+    t.match(await errorOf(running), { code: 1, stderr: /Authorization Violation/ })
   })
 
   await t.test('fails the start if it is wrong, without revealing the password', async (t) => {
