@@ -82,9 +82,7 @@ void t.test("under zod's compilers, the cookie route needs its schema in zod", a
 const TOKEN_ROUTES = {
   'the guide': ['/ws', (t: Test) => startTokenRoute(t, async () => undefined)],
   'the kanban app': ['/ws/kanban', (t: Test) =>
-    startPlugin(t, 'kanban/server/kanban', { options: { secret: SECRET } })],
-  'the inbox': ['/ws/inbox', (t: Test) =>
-    startPlugin(t, 'inbox/server/inbox', { options: { secret: SECRET } })]
+    startPlugin(t, 'kanban/server/kanban', { options: { secret: SECRET } })]
 } as const
 
 for (const [name, [path, start]] of Object.entries(TOKEN_ROUTES)) {

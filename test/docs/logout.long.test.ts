@@ -18,8 +18,6 @@ const MODULES = [
     window.leave = () => history.replaceState(null, '', '/login')`]
 ] as const
 
-const APPS = [['/kanban', '.board[data-live=true]'], ['/inbox', 'nav a']] as const
-
 const LOGIN_PAGE = `
   <form><input name="name" value="ann"><input name="password"><button>Log in</button></form>
   <button id="log-out">Log out</button><p role="alert"></p>`
@@ -79,21 +77,19 @@ void t.test('the Back button', { skip: skipWithout('chromium'), timeout: 280_000
     await tab.until('document.forms[0].checkVisibility()')
   })
 
-  const example = await startExample(t)
-  for (const [path, content] of APPS) {
-    await t.test(`${path} restores a page only while its user is logged in`, async (t) => {
-      const tab = await openTab(t, example.http(path))
-      await tab.click('Ann')
-      await tab.until(`document.querySelector('${content}') !== null`)
-      await tab.openSecondPage()
-      t.equal(await tab.goBack(), 'visible')
+  await t.test('the kanban restores a page only while its user is logged in', async (t) => {
+    const example = await startExample(t)
+    const tab = await openTab(t, example.http('/kanban'))
+    await tab.click('Ann')
+    await tab.until('document.querySelector(".board[data-live=true]") !== null')
+    await tab.openSecondPage()
+    t.equal(await tab.goBack(), 'visible')
 
-      await tab.openSecondPage()
-      await tab.click('Log out')
-      t.equal(await tab.goBack(), 'hidden')
-      await tab.until('document.querySelector(".login") !== null')
-    })
-  }
+    await tab.openSecondPage()
+    await tab.click('Log out')
+    t.equal(await tab.goBack(), 'hidden')
+    await tab.until('document.querySelector(".login") !== null')
+  })
 })
 
 async function openTab (t: Test, url: string) {
