@@ -225,6 +225,39 @@ void t.test('the kanban board', { skip, timeout: 280_000 }, async (t) => {
   })
 })
 
+void t.test('the page runs in StrictMode', { skip }, async (t) => {
+  const ann = await openAs(t, (await startExample(t)).port, 'Ann')
+  // Only a development build runs effects twice, and a dialog opens in an effect.
+  await ann.page.evaluate(`{
+    const { showModal } = HTMLDialogElement.prototype
+    window.openings = 0
+    HTMLDialogElement.prototype.showModal = function () {
+      openings++
+      showModal.call(this)
+    }
+  }`)
+  await ann.openCard('Choose a typeface')
+  t.equal(await ann.page.evaluate('openings'), 2)
+  t.strictSame(ann.problems, [])
+})
+
+void t.test('an unsent comment is not sent in the name of the next user', { skip }, async (t) => {
+  const tab = await openAs(t, (await startExample(t)).port, 'Ann')
+  await tab.openCard('Choose a typeface')
+  const earlier = await tab.page.locator('.comments .prose').allTextContents()
+  tab.network.disconnect()
+  await tab.shows(t, '.board > .notice', STALE)
+  await tab.comment('I quit')
+  await tab.closeDialog()
+  await tab.button('Log out').click()
+
+  tab.network.reconnect()
+  await tab.logIn('Bob')
+  await tab.openCard('Choose a typeface')
+  await tab.comment('Hello')
+  await tab.shows(t, '.comments .prose', [...earlier, 'Hello'])
+})
+
 void t.test('with several workers, the page says what it needs', async (t) => {
   const server = await startExample(t, 0, { WORKERS: '2' })
   const response = await fetch(server.http('/kanban'))

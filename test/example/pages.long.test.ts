@@ -256,6 +256,27 @@ void t.test('the chat page shows each message once after Redis has lost its data
   await shows(t, page, '1', '2', '3')
 })
 
+void t.test('a restart with Redis keeps the history and the unsent messages of the chat page', {
+  skip: skip || skipWithout('redis-server')
+}, async (t) => {
+  const variables = { REDIS_URL: `redis://127.0.0.1:${(await startRedis(t)).port}` }
+  const server = await startExample(t, 0, variables)
+  const proxy = await startProxy(t, server.port)
+  const { page } = await openPage(t, `http://127.0.0.1:${proxy.port}/chat?nick=ann`)
+  await untilState(page, 'open')
+  await say(page, 'before')
+  await shows(t, page, 'before')
+
+  t.equal(await server.stop(), 0)
+  await untilOffline(page)
+  await say(page, 'during')
+  t.strictSame(await textsOf(page, '#waiting'), ['during'])
+
+  proxy.targetPort = (await startExample(t, 0, variables)).port
+  await shows(t, page, 'before', 'during')
+  t.equal(await page.locator('#messages >> text=/missing/').count(), 0, 'the join has recovered')
+})
+
 void t.test('each page links to its source code', { skip }, async (t) => {
   const server = await example()
   for (const [path, name] of [
