@@ -10,7 +10,7 @@ import { brief, procedure, start, statusError } from '../procedures/server.ts'
 
 const KEEP = { messages: 100, ms: 60_000 }
 
-void t.test("a guard's subscription precedes the reply, and outlasts a failure", async (t) => {
+void t.test("a guard's subscription follows the reply, and outlasts a failure", async (t) => {
   const [started, checked] = [gate(), gate()]
   const watch = procedure.mutation({
     async handler () {
@@ -27,7 +27,7 @@ void t.test("a guard's subscription precedes the reply, and outlasts a failure",
   await started.opened
   websock.broadcast('news', { n: 1 })
   checked.open()
-  t.strictSame((await peer.take(2)).map(brief), ['{"n":1}', 'a 403'])
+  t.strictSame((await peer.take(2)).map(brief), ['a 403', '{"n":1}'])
 
   websock.broadcast('news', { n: 2 })
   t.strictSame(await peer.rest(), ['{"n":2}'])
