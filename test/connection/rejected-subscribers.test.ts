@@ -3,6 +3,7 @@ import { topic, typed } from '../../src/index.ts'
 import { connectAndSend } from '../helpers/client.ts'
 import { startUntyped, type UntypedRoute } from '../helpers/server.ts'
 import { turns } from '../helpers/until.ts'
+import { procedure, start } from '../procedures/server.ts'
 
 const history = topic('history', { keep: { messages: 10, ms: 60_000 } })
 const schema = { websocket: { receive: typed(), send: typed() } }
@@ -96,15 +97,25 @@ void t.test('a stop delivers the broadcasts of a topic that was subscribed befor
   t.strictSame(outcome, { code: 4403, received: ['public'] })
 })
 
-void t.test('a stop drops what the async guard of the same request has held', async (t) => {
-  const { url } = await startUntyped(t, {
-    schema: { websocket: { ...schema.websocket, replies: { enter: typed() } } },
-    websocketHandler: {
-      guard: (_message: unknown, _state: unknown, ws: unknown) => subscribeAndCheck(ws),
-      on: { event: { enter: (_message, _state, ws) => ws.stop('normal', [4403, '']) } }
-    }
+void t.test('a guard that passes releases its broadcasts before the call runs', async (t) => {
+  const enter = procedure.mutation({ handler: (_input, { ws }) => ws.close(4403) })
+  const { peer } = await start(t, { enter }, {
+    schemas: { send: typed() },
+    handler: { guard: (_message, _state, ws) => subscribeAndCheck(ws) }
   })
-  const client = await connectAndSend(t, url('/'), { event: 'enter', ref: '1' })
-  t.equal((await client.closed).code, 4403)
-  t.strictSame(client.received, [])
+  peer.call('enter', 1)
+  t.equal(await peer.next(), 'private')
+  t.equal((await peer.client.closed).code, 4403)
+})
+
+void t.test('a guard that rejects a call with a stop drops the held broadcasts', async (t) => {
+  const enter = procedure.mutation({ handler: () => t.fail('the handler has run') })
+  async function guard (_message: unknown, _state: unknown, ws: any): Promise<unknown> {
+    await subscribeAndCheck(ws)
+    return ws.stop('normal', [4403, 'not a member'])
+  }
+  const { peer } = await start(t, { enter }, { schemas: { send: typed() }, handler: { guard } })
+  peer.call('enter', 1)
+  t.equal((await peer.client.closed).code, 4403)
+  t.strictSame(peer.client.received, [])
 })

@@ -40,21 +40,13 @@ function proceduresWith (User: object) {
   }
 }
 
-function routeWith (User: object) {
-  const reply = (_message: unknown, _state: unknown, ws: any) => ws.reply(row)
-  const receive = S.object().prop('event', S.enum(['get', 'enter']).required()).valueOf()
-  const websocket = { receive, send: User, replies: { get: User }, joins: { enter: User } }
-  const on = { event: { get: reply, enter: reply } }
-  return { schema: { websocket }, websocketHandler: { on } }
-}
-
 async function documentOf (t: Test, User: object): Promise<object> {
   const { app } = await startServer(t, async (app) => {
     await app.register(asyncapi)
     const websocket = { receive: User, send: User, answer: User, info: User }
     const schema = { params: User, querystring: User, headers: User, websocket }
     const websocketHandler = { handleIn () {}, procedures: proceduresWith(User) }
-    addUntyped(app, { '/users/:name': { schema, websocketHandler }, '/older': routeWith(User) })
+    addUntyped(app, { '/users/:name': { schema, websocketHandler } })
   })
   return app.asyncapi()
 }
@@ -196,13 +188,6 @@ for (const [name, User] of Object.entries(BUILDERS)) {
     publisher.app.websock.publish('users', {})
     publisher.app.websock.publish('users', user)
     t.strictSame(await client.nextJson(), user)
-  })
-
-  void t.test(`${name} strips in replies and joins`, async (t) => {
-    const client = await connect(t, (await startUntyped(t, routeWith(User))).url('/'))
-    for (const event of ['get', 'enter']) {
-      t.strictSame((await client.askJson<any>({ event, ref: event })).result, user, event)
-    }
   })
 
   void t.test(`AsyncAPI describes ${name} like its JSON Schema`, async (t) => {

@@ -12,6 +12,7 @@ import { connect, type Client } from '../helpers/client.ts'
 import {
   addUntyped, startServer, type App, type ServerOptions, type Teardown
 } from '../helpers/server.ts'
+import { procedure, start } from '../procedures/server.ts'
 
 const messagePack = { opcode: 'binary', encode, decode } as const
 
@@ -280,23 +281,13 @@ void t.test('encodes zod codecs for MessagePack, and keeps bytes', async (t) => 
   }
 })
 
-void t.test('serializes replies like other messages', async (t) => {
-  const server = await startServer(t, (app) => {
-    useZod(app)
-    const receive = z.object({ event: z.literal('quote') })
-    const replies = { quote: z.object({ price: z.codec(z.int(), z.number(), euros) }) }
-    addUntyped(app, {
-      '/': {
-        websocketOptions: { codec: messagePack },
-        schema: { websocket: { receive, replies } },
-        websocketHandler: {
-          on: { event: { quote: (_message, _state, ws) => ws.reply({ price: 12, secret: 1 }) } }
-        }
-      }
-    })
+void t.test('serializes the result of a call like other messages', async (t) => {
+  const quote = procedure.query({
+    output: z.object({ price: z.codec(z.int(), z.number(), euros) }),
+    handler: () => ({ price: 12, secret: 1 })
   })
-  const client = await connect(t, server.url('/'))
-  const reply = await client.ask(encode({ event: 'quote', ref: '1' }))
+  const { peer } = await start(t, { quote }, { zod: true, options: { codec: messagePack } })
+  const reply = await peer.client.ask(encode({ $call: 'quote', ref: '1' }))
   t.strictSame(decode(reply as Buffer), { $reply: '1', result: { price: 1200 } })
 })
 

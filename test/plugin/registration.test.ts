@@ -3,7 +3,7 @@ import fastifyWebsocket from '@fastify/websocket'
 import t from 'tap'
 import { z } from 'zod'
 import websock from '../../src/index.ts'
-import { buildApp, echo as websocketHandler, type App } from '../helpers/server.ts'
+import { buildApp, echo as websocketHandler, startUntyped, type App } from '../helpers/server.ts'
 
 const echo = { websocketHandler }
 const plain = (): string => 'plain'
@@ -136,3 +136,12 @@ void t.test('a zod schema without zod compilers fails with a helpful error', asy
     })
   }
 })
+
+for (const key of ['recieve', 'replies', 'joins']) {
+  void t.test(`the unknown key schema.websocket.${key} stops the start`, async (t) => {
+    const route = { schema: { websocket: { [key]: {} } }, websocketHandler: {} }
+    await t.rejects(startUntyped(t, route), {
+      code: 'FST_WEBSOCK_INVALID_SCHEMA', message: `schema.websocket.${key}`
+    })
+  })
+}

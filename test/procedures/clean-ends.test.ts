@@ -62,21 +62,3 @@ void t.test('what an ending join broadcasts does not overtake held messages', as
   t.strictSame(frames, ['broadcast "first"', 'broadcast "second"', '2 499'])
   proceed.open()
 })
-
-void t.test('a join of `joins` gets no 410 after a broadcast that overflows', async (t) => {
-  function open (_message: unknown, _state: unknown, ws: any): unknown {
-    ws.subscribe('job')
-    return ws.reply(null)
-  }
-  const { peer, websock } = await start(t, {}, {
-    schemas: { receive: typed(), send: typed(), joins: { open: typed() } },
-    handler: { on: { event: { open } } },
-    options: { maxBufferedBytes: 64 * KIB }
-  })
-  await peer.client.ask({ event: 'open', ref: 1 })
-  for (let line = 0; line < 500; line++) websock.broadcast('job', { text: 'x'.repeat(64 * KIB) })
-  await websock.endJoins('job')
-
-  t.equal((await peer.client.closed).code, 1013)
-  t.strictSame(peer.client.received.filter((frame) => frame.includes('$ended')), [])
-})

@@ -38,8 +38,8 @@ void t.test('a result of `ws` is never sent, because it contains the state', asy
   const { peer } = await start(t, {
     leak: procedure.mutation({ input: typed(), handler: (name, { ws }) => ws[name]('normal') })
   })
-  for (const name of ['ok', 'push', 'stop', 'reply']) peer.call('leak', name, name)
-  t.strictSame(await peer.rest(), ['ok 500', 'push 500', 'stop 500', 'reply 500'])
+  for (const name of ['ok', 'push', 'stop']) peer.call('leak', name, name)
+  t.strictSame(await peer.rest(), ['ok 500', 'push 500', 'stop 500'])
 })
 
 const INVALID_CALLS: Record<string, object> = {
@@ -71,8 +71,7 @@ void t.test('every message with $call is a call, and an invalid one gets 400', a
 const REJECTIONS: Record<string, [guard: (ws: any) => unknown, status: number]> = {
   pushes: [(ws) => ws.push([]), 403],
   throws: [() => { throw statusError(401) }, 401],
-  'replies with an error': [(ws) => ws.reply(statusError(402)), 402],
-  'replies with a value': [(ws) => ws.reply('forged'), 500]
+  'returns a value': [() => 'forged', 500]
 }
 
 for (const [name, [reject, status]] of Object.entries(REJECTIONS)) {

@@ -4,10 +4,8 @@ import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
 import { countHeld, lines, open, REVOKED, startRooms, textsFor } from '../joins/helpers.ts'
+import { procedure } from '../procedures/server.ts'
 
-const ENDED = {
-  statusCode: 410, code: 'FST_WEBSOCK_ENDED', message: 'This subscription is complete'
-}
 const UNCONFIRMED = { code: 'FST_WEBSOCK_UNCONFIRMED' }
 const ERROR_LEVEL = 50
 
@@ -15,8 +13,8 @@ const ERROR_LEVEL = 50
 async function startTwo (t: Teardown, wrap = (engine: Engine): Engine => engine) {
   const network = new MemoryNetwork({ log: true })
   const engine = wrap(network.createEngine())
-  const here = await startRooms(t, {}, { websock: { engine } })
-  const there = await startRooms(t, {}, { websock: { engine: network.createEngine() } })
+  const here = await startRooms(t, { websock: { engine } })
+  const there = await startRooms(t, { websock: { engine: network.createEngine() } })
   for (const { peer } of [here, there]) await open(peer, 'a')
   await Promise.all([here.websock.subscriptionReady('a'), there.websock.subscriptionReady('a')])
   return { network, here, there }
@@ -25,11 +23,10 @@ async function startTwo (t: Teardown, wrap = (engine: Engine): Engine => engine)
 void t.test('revoke ends a join synchronously, while its connection is busy', async (t) => {
   const { opened, open: finish } = gate()
   let isBusy = false
-  const { peer, websock } = await startRooms(t, {
-    others: { async block () { isBusy = true; await opened } }
-  })
+  const block = procedure.mutation({ async handler () { isBusy = true; await opened } })
+  const { peer, websock } = await startRooms(t, { procedures: { block } })
   await open(peer, 'a')
-  peer.send({ event: 'block' })
+  peer.call('block', 1)
   await until(() => isBusy)
   const revoked = websock.revoke('a')
   t.strictSame(countHeld(websock), [0, 0, 0])
@@ -41,30 +38,33 @@ void t.test('revoke ends a join synchronously, while its connection is busy', as
 void t.test('revoke does not stop the messages that a connection has queued', async (t) => {
   const { opened, open: finish } = gate()
   let writes = 0
-  const { peer, websock } = await startRooms(t, {
-    others: { async write () { writes++; await opened } }
-  })
+  const write = procedure.mutation({ async handler () { writes++; await opened } })
+  const { peer, websock } = await startRooms(t, { procedures: { write } })
   await open(peer, 'a')
-  peer.send({ event: 'write' })
-  peer.send({ event: 'write' })
+  for (const ref of [1, 2]) peer.call('write', ref)
   await until(() => writes === 1)
   await websock.revoke('a')
   t.strictSame(await peer.next(), { $ended: 'a', error: REVOKED })
   finish()
-  t.strictSame(await peer.rest(), [])
+  t.strictSame(await peer.rest(), ['1 ok', '2 ok'])
   t.equal(writes, 2)
 })
 
 void t.test('revoke ends a plain subscription, and leaves listeners subscribed', async (t) => {
   const { peer, websock } = await startRooms(t, {
-    handler: { init: (_args, ws) => { ws.subscribe('a') } }
+    handler: {
+      init: (_args, ws) => { ws.subscribe('a') },
+      handleInfo: (info, _state, ws) => ws.push(JSON.stringify(info))
+    }
   })
   const infos: unknown[] = []
   websock.subscribe('a', { handleInfo: (info) => { infos.push(info) } })
+  websock.publish('a', { text: 'before' })
+  t.strictSame(await peer.next(), { text: 'before' })
   await websock.revoke('a')
   websock.publish('a', { text: 'after' })
   t.strictSame(await peer.rest(), [])
-  t.strictSame(infos, [{ text: 'after' }])
+  t.strictSame(infos, [{ text: 'before' }, { text: 'after' }])
 })
 
 void t.test('an invalid topic throws', async (t) => {
@@ -76,29 +76,31 @@ void t.test('an invalid topic throws', async (t) => {
 
 void t.test('on two nodes', async (t) => {
   const { network, here, there } = await startTwo(t)
-  const rejoin = async (): Promise<any> => {
-    const [reply] = [await open(here.peer, 'a'), await open(there.peer, 'a')]
+  const rejoin = async (path = 'open'): Promise<any> => {
+    const reply = await here.peer.enter(path, 'a', 'a')
+    await there.peer.enter(path, 'a', 'a')
     await there.websock.subscriptionReady('a')
     return reply
   }
 
   await t.test('revoke sends its reason to the clients of both', async (t) => {
     const reason = { statusCode: 409, code: 'REMOVED', message: 'You were removed' }
-    await here.websock.revoke('a', { ...reason, data: 'only for procedures' })
+    await here.websock.revoke('a', { ...reason, data: 'only for a declared code' })
     for (const { peer } of [here, there]) {
       t.strictSame(await peer.next(), { $ended: 'a', error: reason })
     }
   })
 
   await t.test('endJoins follows the earlier broadcasts', async (t) => {
-    const reply = await rejoin()
+    // A join that has no history to flush ends immediately.
+    const reply = await rejoin('watch')
     for (const text of ['one', 'two']) here.websock.broadcast('a', { text })
     const ended = here.websock.endJoins('a')
     here.websock.broadcast('a', { text: 'too late' })
     await ended
     for (const { peer } of [here, there]) {
       t.strictSame(textsFor(reply, await peer.take(2)), ['one', 'two'])
-      t.strictSame(await peer.rest(), [{ $ended: 'a', error: ENDED }])
+      t.strictSame(await peer.rest(), ['a ended cleanly'])
     }
   })
 
