@@ -63,3 +63,10 @@ test('ws.publish excludes its own connection', async (t) => {
   await turns()
   t.strictSame(wire(client), ['text other'])
 })
+
+test('the methods of ws cannot be replaced', async (t) => {
+  const { ws } = await startManual(t)
+  for (const name of ['send', 'append', 'postAt']) {
+    t.throws(() => Object.assign(ws, { [name]: () => {} }), TypeError, name)
+  }
+})

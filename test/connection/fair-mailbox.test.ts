@@ -89,7 +89,7 @@ void t.test('gaps and presence diffs are coalesced while infos are dropped', asy
     handleGap: ({ ms }) => { gaps.push(ms) },
     handlePresence: ({ joins, leaves }) => {
       for (const { key } of leaves) view.delete(key)
-      for (const entry of joins) view.set(entry.key, entry)
+      for (const { key, meta, address } of joins) view.set(key, { key, meta, address })
     }
   }, {}, { websock: options })
   const { websock } = server.app

@@ -10,9 +10,9 @@ const bare = (): object => ({ event: 'lines' })
 
 /** Returns the last sentence of the error that the route logs for this message. */
 async function adviceOf (
-  t: Test, websocketHandler: UntypedRoute['websocketHandler'], message: object, schemas = {}
+  t: Test, websocketHandler: UntypedRoute['websocketHandler'], message: object
 ): Promise<string | undefined> {
-  const websocket = { receive: typed(), send: typed(), ...schemas }
+  const websocket = { receive: typed(), send: typed() }
   const { url, logs } = await startUntyped(t, { schema: { websocket }, websocketHandler })
   await connectAndSend(t, url('/'), message)
   await until(() => logs.length > 0)
@@ -29,7 +29,7 @@ void t.test('a bare message is answered with ws.push(message)', async (t) => {
   t.equal(await adviceOf(t, { handleIn: post, handleInfo: bare }, {}), advice)
 })
 
-void t.test('a bare value from `guard` gets no advice to reply, also for a call', async (t) => {
+void t.test('a `guard` with a bare value is told to return nothing, also for a call', async (t) => {
   const advice = 'To let a message pass, `guard` returns nothing'
   const procedures = { get: procedure.query({ handler: bare }) }
   const handler = { guard: bare, handleIn () {}, procedures }
@@ -37,10 +37,12 @@ void t.test('a bare value from `guard` gets no advice to reply, also for a call'
   t.equal(await adviceOf(t, handler, { $call: 'get', ref: 1 }), advice)
 })
 
-void t.test('only a request of `replies` is answered with ws.reply()', async (t) => {
-  const handler = { guard: bare, on: { event: { buy: bare } } }
-  t.equal(
-    await adviceOf(t, handler, { event: 'buy', ref: 1 }, { replies: { buy: typed() } }),
-    'The callback of a request returns ws.reply()'
-  )
+void t.test('the function that app.websock.subscribe returns is no result', async (t) => {
+  const { url, logs } = await startUntyped(t, {
+    schema: { websocket: {} },
+    websocketHandler: { handleIn: (_message, _state, ws) => ws.server.websock.subscribe('a', {}) }
+  })
+  const client = await connectAndSend(t, url('/'), 'subscribe')
+  t.equal((await client.closed).code, 1011)
+  t.strictSame(logs.map(({ err }) => err?.code), ['FST_WEBSOCK_INVALID_RESULT'])
 })

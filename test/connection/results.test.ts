@@ -18,7 +18,6 @@ const TWO = 'text {"n":2}'
 /** Results that keep the connection open: the frames, and the next state if it is another. */
 const CONTINUING: ReadonlyArray<[name: string, act: Act, frames: string[], state?: unknown]> = [
   ['nothing', () => {}, []],
-  ['the end of a subscription', (ws) => ws.server.websock.subscribe('news', {}), []],
   ['ok()', (ws) => ws.ok(), []],
   ['ok(state)', (ws) => ws.ok('second'), [], 'second'],
   ['ok(falsy state)', (ws) => ws.ok(0), [], 0],

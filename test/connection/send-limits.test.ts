@@ -96,12 +96,14 @@ test("slowPeer 'drop' keeps a large result for a client that pauses", async (t, 
   t.strictSame(reasons, [])
 })
 
-test("slowPeer 'drop' measures the text of a large result in characters", async (t) => {
+test("slowPeer 'drop' measures the text of a large result in bytes", async (t) => {
+  // The result has as many characters as the limit allows, and three times as many bytes.
+  const result = Array(20).fill('€'.repeat(10_000))
   const options = { slowPeer: 'drop', maxBufferedBytes: 200_000 } as const
-  const { client, ws } = await startBehind(t, options, Array(20).fill('€'.repeat(10_000)))
+  const { client, ws } = await startBehind(t, options, result)
   await client.read()
-  t.ok(ws.droppedMessages > 0)
-  t.equal(client.frames().length + ws.droppedMessages, 20)
+  t.equal(ws.droppedMessages, 0)
+  t.equal(client.frames().length, 20)
 })
 
 test("slowPeer 'drop' drops a large result that finds the buffer full", async (t) => {

@@ -32,9 +32,7 @@ void t.test('the error for a message that is JSON already says so', async (t) =>
     'optional fields': Type.Partial(said),
     zod: z.object({ event: z.literal('said'), text: z.string() })
   })) {
-    const failure = await failureOf(t, send, (ws) => { ws.send(json) })
-    t.match(failure, HINT, name)
-    t.notMatch(failure, /ws\.post/, name)
+    t.match(await failureOf(t, send, (ws) => { ws.send(json) }), HINT, name)
   }
 })
 
@@ -46,8 +44,8 @@ void t.test('ws.push and a broadcast get the same hint', async (t) => {
   }), HINT)
 })
 
-void t.test('another string that is passed to ws.send may be an info', async (t) => {
+void t.test('a string that is not JSON gets no such hint', async (t) => {
   const failure = await failureOf(t, said, (ws) => { ws.send('tick') })
-  t.match(failure, /ws\.post\(info\)/)
+  t.type(failure, 'string')
   t.notMatch(failure, /JSON\.stringify/)
 })

@@ -5,7 +5,7 @@ import t, { type Test } from 'tap'
 import { createFolder } from '../helpers/brokers.ts'
 import { readNumbers, join, room } from '../helpers/kept-rooms.ts'
 import { until } from '../helpers/until.ts'
-import { Database, hasLogged, skipWithoutLocalLog, startNode } from './local-nodes.ts'
+import { hasLogged, skipWithoutLocalLog, startNode } from './local-nodes.ts'
 
 // The disk is a small tmpfs. This file runs itself again in a mount namespace of its own, so that
 // it needs no privileges and no other process sees the mount.
@@ -36,7 +36,7 @@ async function startWithHistory (t: Test, disk: string) {
   const [since] = await writer.emit('many', 0)
   const numbers = Array.from({ length: 200 }, (_, i) => i + 1)
   await writer.emit('many', ...numbers)
-  return { folder, writer, reader, since, numbers }
+  return { writer, reader, since, numbers }
 }
 
 function testFullDisk (disk: string): void {
@@ -77,29 +77,8 @@ function testFullDisk (disk: string): void {
   })
 }
 
-function testUpgrade (disk: string): void {
-  void t.test('a file of 0.4.0 is not rebuilt if that would fill the disk', async (t) => {
-    const { folder, writer, reader, since, numbers } = await startWithHistory(t, disk)
-    const text = 'x'.repeat(900_000)
-    await writer.app.websock.broadcast(room('documents'), { event: 'said', n: 1, text })
-    await Promise.all([writer.app.close(), reader.app.close()])
-    const database = new Database(pathOf(folder, 'log.db'))
-    database.exec('PRAGMA application_id = 0')
-    database.close()
-    fillDisk(t, disk, 500_000)
-
-    const node = await startNode(t, folder)
-    await until(() => hasLogged(node, /disk/), 'the problem is logged')
-
-    t.ok(statfsSync(disk).bavail > 0, 'other programs can still write')
-    t.ok(hasLogged(node, /free twice the file's size, and restart/))
-    t.strictSame(await readNumbers(await join(t, node, `/rooms/many?since=${since}`), 200), numbers)
-  })
-}
-
 if (DISK !== undefined) {
   testFullDisk(DISK)
-  testUpgrade(DISK)
 } else {
   const canMount = runOnSmallDisk(t, 'true').status === 0
   const skip = skipWithoutLocalLog || (!canMount && 'this system has no unprivileged `unshare`')

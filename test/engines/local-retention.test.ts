@@ -11,11 +11,12 @@ const MINUTE = 60_000
 const DAY = 24 * 60 * MINUTE
 
 /** Starts an engine whose clock and one-second tick the test controls. */
-async function start (t: Test, folder = createFolder(t)) {
+async function start (t: Test) {
+  const folder = createFolder(t)
   let now = Date.now()
   t.intercept(Date, 'now', { value: () => now })
   const intervals = t.capture(globalThis, 'setInterval')
-  const { log, node } = await startLog(t, folder)
+  const { log } = await startLog(t, folder)
   const tick = intervals()[0]?.args[0] as () => void
   intervals.restore()
 
@@ -37,7 +38,7 @@ async function start (t: Test, folder = createFolder(t)) {
   const appendSecrets = (topic: string, keep = KEEP): Promise<unknown> =>
     Promise.all(Array.from({ length: 200 }, (_, n) =>
       log.append(topic, Buffer.from('secret '.repeat(1 + n * 7 % 900)), keep)))
-  return { log, node, advance, sweep, query, readableSecrets, appendSecrets }
+  return { log, advance, sweep, query, readableSecrets, appendSecrets }
 }
 
 void t.test('expired text is not readable in the files of a running app', { skip }, async (t) => {
@@ -94,21 +95,10 @@ void t.test('cleared text is not readable when clear() resolves', { skip }, asyn
   t.equal(readableSecrets(), 0)
 })
 
-void t.test('text that 0.4.0 deleted without overwriting it is removed', { skip }, async (t) => {
-  const folder = createFolder(t)
-  const before = await start(t, folder)
-  await before.appendSecrets('k:a')
-  await before.node.stop()
-  const database = new Database(join(folder, 'log.db'))
-  database.exec('PRAGMA application_id = 0; PRAGMA secure_delete = OFF; DELETE FROM entries')
-  database.close()
-  t.ok(before.readableSecrets() > 0)
-
-  const { sweep, readableSecrets, query } = await start(t, folder)
-  await sweep()
-
-  t.equal(readableSecrets(), 0)
-  t.equal(query('PRAGMA user_version'), 1)
+void t.test('a new file has the application id of the format', { skip }, async (t) => {
+  const { log, query } = await start(t)
+  await log.append('k:a', Buffer.from('x'), KEEP)
+  t.equal(query('PRAGMA application_id'), Buffer.from('wsck').readInt32BE())
 })
 
 void t.test('an unused topic is deleted after a day', { skip }, async (t) => {

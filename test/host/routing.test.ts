@@ -57,14 +57,16 @@ void t.test('an added strategy matches any value, and runs only in Fastify', asy
   t.equal(calls, 2)
 })
 
-void t.test('a plain route for another replaced host does not hide a WebSocket', async (t) => {
+void t.test('a replaced host strategy decides for a route with a URL of its own', async (t) => {
   const { port, http } = await start(t, (app) => {
-    app.addConstraintStrategy(strategyOf('host', ({ headers }) => headers.host?.split(':')[0]))
-    app.get('/rooms/:room', ours)
-    app.get('/rooms/lobby', { constraints: { host: 'admin.example' } }, page)
+    app.addConstraintStrategy(strategyOf('host', ({ headers }) => headers.host?.split('.')[0]))
+    app.get('/rooms/:room', { constraints: { host: 'chat' }, ...ours })
+    app.get('/admin', { constraints: { host: 'admin' } }, page)
   })
-  t.equal(await upgradeStatus(t, port, '/rooms/lobby'), 101)
-  t.equal((await post(http('/rooms/lobby'), 'open ')).status, 200)
+  t.equal(await upgradeStatus(t, port, '/rooms/lobby', { Host: 'chat.example' }), 101)
+  t.equal(await upgradeStatus(t, port, '/rooms/lobby', { Host: 'admin.example' }), 404)
+  t.equal(await upgradeStatus(t, port, '/admin', { Host: 'admin.example' }), OTHER)
+  t.equal((await post(http('/rooms/lobby'), 'open ', { host: 'chat.example' })).status, 200)
 })
 
 void t.test('an asynchronous strategy matches any value', async (t) => {
@@ -169,12 +171,13 @@ void t.test('a polling client never reaches another listener', async (t) => {
   t.equal((await post(http('/'), 'open ')).status, 404)
 })
 
-void t.test('a client polls if a strategy under another key reads the query', async (t) => {
+void t.test('a strategy under another key applies to every polling request', async (t) => {
   const { http } = await start(t, (app) => {
     app.get('/ws', { constraints: { tenant: 'a' }, ...ours })
   }, { routerOptions: { constraints: { byQuery: fromQuery('tenant') } } })
   const connection = await RawConnection.open(http('/ws?tenant=a'))
-  t.equal((await connection.via(http('/ws')).send(0, Buffer.alloc(0))).status, 200)
+  t.equal((await connection.send(0, Buffer.alloc(0))).status, 200)
+  t.equal((await connection.via(http('/ws')).send(0, Buffer.alloc(0))).status, 404)
   t.equal((await post(http('/ws?tenant=b'), 'open ')).status, 404)
 })
 

@@ -143,13 +143,13 @@ void t.test('abandons no promise of a transform in a part that an info fails', a
   const inCatch = z.object({ by: z.object({ team: z.number(), user }).nullable().catch(null) })
   const examples: Array<[object, object, object]> =
     [[inCatch, { by: { team: 'none', user: 'u1' } }, { by: null }]]
-  // In earlier versions, an absent key reports the issues of its prefault.
+  // Before zod 4.6, an absent key reports the issues of its prefault.
   if (z.core.version.minor >= 6) {
     const Author = z.object({ team: z.number(), user })
     const by = Author.prefault({ team: NaN, user: 'u1' }).optional()
     examples.push([z.object({ by }), {}, {}])
   }
-  // In earlier versions, zod's own union abandons that promise.
+  // Before zod 4.7, its own union abandons that promise.
   if (z.core.version.minor >= 7) {
     const room = { type: 'room', id: 'r1' }
     const ByUser = z.object({ type: z.literal('user'), id: user })

@@ -146,7 +146,7 @@ const SENT: ReadonlyArray<readonly [send: object, messages: unknown[], sent: unk
   ],
   [Type.Union([A, B]), [{ b: 'b', secret: 2 }], [{ b: 'b' }]],
   [any, [{ kept: [1, null] }, 'text', null], [{ kept: [1, null] }, 'text', null]],
-  [any, [Buffer.of(1, 2)], [{ type: 'Buffer', data: [1, 2] }]],
+  [any, [{ nested: Buffer.of(1, 2) }], [{ nested: { type: 'Buffer', data: [1, 2] } }]],
   [any, [{}, new (class Own {})()], [{}, {}]]
 ]
 
@@ -157,10 +157,10 @@ const UNSENDABLE: ReadonlyArray<readonly [send: object, messages: unknown[]]> = 
   [Type.Any(), [undefined]],
   [any, [() => {}]],
   [any, [circular]],
-  [Type.Object({}), [Buffer.of(1, 2)]],
+  [Type.Any(), [Buffer.of(1, 2)]],
   ...[
     new Map([[1, 2]]), new Set([1]), Promise.resolve(1), new Error('text'), new Blob(['text']),
-    new ArrayBuffer(1), Uint8Array.of(1), Float32Array.of(1)
+    new ArrayBuffer(1), Uint8Array.of(1), Buffer.of(1), Float32Array.of(1)
   ].flatMap((lost): Array<[object, unknown[]]> => [[any, [lost]], [Type.Object({}), [lost]]])
 ]
 

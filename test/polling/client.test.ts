@@ -88,11 +88,33 @@ void t.test('closes with a code and a reason, in both directions', async (t) => 
   t.equal(app.websock.stats().routes['/']?.timeouts.close, 0)
 })
 
-void t.test('a close while connecting reaches the server', async (t) => {
-  const { app, url } = await startPolling(t)
+void t.test('a close in the tick that creates the socket ends it with 1006', async (t) => {
+  const { url } = await startPolling(t)
   const { socket, closed } = observe(new PollingWebSocket(url('/')))
   socket.onopen = () => t.fail('it has opened')
-  socket.close()
+  socket.close(4001)
+  t.strictSame(await closed, { code: 1006, reason: '' })
+})
+
+void t.test('a close after the server has accepted the connection reaches it', async (t) => {
+  const { app, url, http } = await startPolling(t)
+  const realFetch = fetch
+  let isOpening = true
+  // The client reads the body after it has seen the status.
+  t.capture(globalThis, 'fetch', async (target: string, options: RequestInit) => {
+    const response = await realFetch(target, options)
+    if (!isOpening || String(target) !== http('/')) return response
+    isOpening = false
+    const body = await response.arrayBuffer()
+    return Object.assign(response, {
+      async arrayBuffer () {
+        socket.close()
+        return body
+      }
+    })
+  })
+  const { socket, closed } = observe(new PollingWebSocket(url('/')))
+  socket.onopen = () => t.fail('it has opened')
   t.strictSame(await closed, { code: 1005, reason: '' })
   await until(() => app.websock.stats().routes['/']?.closed.remote?.[1005] === 1)
 })

@@ -13,19 +13,30 @@ void t.test('a caller uses a mock logger whose `child` returns nothing', async (
   t.strictSame(written, ['hello'])
 })
 
-void t.test('the level and bindings that `call.log` sets apply to the connection', async (t) => {
-  const logIn = procedure.mutation({
-    handler (_input, { log }) {
-      log.setBindings({ user: 'ann' })
-      log.level = 'info'
-      log.info(log.level)
-    }
-  })
-  const { peer, logs } = await start(t, { logIn, talk }, { level: 'warn' })
-  await peer.ask('logIn')
-  await peer.ask('talk')
-  t.strictSame(logs.map(({ msg, procedure, user }) => [msg, procedure, user]),
-    [['info', 'logIn', 'ann'], ['hello', 'talk', 'ann']])
+const logIn = procedure.mutation({
+  handler (_input, { log }) {
+    log.setBindings({ user: 'ann' })
+    log.level = 'info'
+    log.info('logged in')
+  }
+})
+
+void t.test('the level and bindings that `call.log` sets apply to that call only', async (t) => {
+  const complain = procedure.query({ handler: (_input, { log }) => log.warn('slow') })
+  const { peer, logs } = await start(t, { logIn, talk, complain }, { level: 'warn' })
+  for (const path of ['logIn', 'talk', 'complain']) await peer.ask(path)
+  t.strictSame(logs.map(({ msg, user }) => [msg, user]),
+    [['logged in', 'ann'], ['slow', undefined]])
+})
+
+void t.test('a call under createCaller leaves the logger of the app unchanged', async (t) => {
+  const { server: { app }, logs } = await start(t, {}, { level: 'warn' })
+  const caller: any = createCaller({ logIn }, { server: app } as never)
+  await caller.logIn()
+  app.log.warn('unrelated')
+  t.equal(app.log.level, 'warn')
+  t.strictSame(logs.map(({ msg, user }) => [msg, user]),
+    [['logged in', 'ann'], ['unrelated', undefined]])
 })
 
 void t.test('a child of `call.log` keeps its level and bindings to itself', async (t) => {

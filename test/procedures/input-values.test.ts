@@ -136,12 +136,13 @@ void t.test('marks of files that lead nowhere are ignored', async (t) => {
   t.strictSame(app.logs, [])
 })
 
-void t.test('a caller warns of a Map in an input with JSON Schema', async (t) => {
-  const { caller, logs } = await serve(t, 'typebox', {
-    save: procedure.mutation({ input: Type.Object({}), handler: () => 'saved' })
+void t.test('a client and a caller reject a Map in an input with JSON Schema', async (t) => {
+  const { api, caller } = await serve(t, 'typebox', {
+    save: procedure.mutation({ input: Type.Object({}), handler: () => t.fail('it has run') })
   })
-  t.equal(await caller.save({ tags: new Map() }), 'saved')
-  t.match(logs, [{ msg: /the Map at input\/tags/ }])
+  for (const { save } of [api, caller]) {
+    await t.rejects(save({ tags: new Map() }), { message: /the Map at input\/tags/ })
+  }
 })
 
 const NOON = '2030-01-31T12:00:00.000Z'

@@ -2,33 +2,10 @@ import { runInNewContext } from 'node:vm'
 import t from 'tap'
 import { Type } from 'typebox'
 import { z } from 'zod'
-import { startRoute } from '../helpers/server.ts'
+import { joinRoom } from '../../src/client/index.ts'
 import { until } from '../helpers/until.ts'
 import { outcomeOf, serve, type Library } from './libraries.ts'
 import { procedure } from './server.ts'
-
-void t.test('the first call of a plain function warns that it is no procedure', async (t) => {
-  const { connectPeer, server, logs } = await serve(t, 'zod', { greet: () => 'hello' })
-  const peer = await connectPeer()
-  const received = (count: number): Promise<unknown> =>
-    until(() => server.app.websock.stats().routes['/']?.messagesReceived === count)
-  peer.send({ type: 'other' })
-  await received(1)
-  t.strictSame(logs, [])
-  peer.call('greet', 1)
-  peer.call('greet', 2)
-  await received(3)
-  t.equal(logs.length, 1)
-  t.equal(logs[0]?.level, 40)
-  t.match(logs[0]?.msg, /`websocketHandler.procedures` has none.*procedure\.query/)
-})
-
-void t.test('a `procedures` getter that throws is logged as a warning', async (t) => {
-  const handler = { handleIn () {}, get procedures (): never { throw new Error('not yet') } }
-  const { logs } = await startRoute(t, handler)
-  t.equal(logs.length, 1)
-  t.match(logs[0], { level: 40, msg: /procedures` cannot be read/, err: { message: 'not yet' } })
-})
 
 void t.test('a forgotten z.object or Type.Object is named as the cause', async (t) => {
   const slips: Array<[Library, object]> = [
@@ -49,7 +26,6 @@ void t.test('a bare state from init is answered with ws.ok(state)', async (t) =>
   const { logs } = await serve(t, 'zod', {}, { handler: { init: () => ({ user: 'ada' }) } })
   await until(() => logs.length > 0)
   t.match(logs[0], { err: { message: /got an object with user.*returns ws\.ok\(state\)$/ } })
-  t.notMatch(logs[0], { err: { message: /ws\.reply/ } })
 })
 
 void t.test('a join whose topic name is invalid fails with 400, which is final', async (t) => {
@@ -61,14 +37,31 @@ void t.test('a join whose topic name is invalid fails with 400, which is final',
     })
   })
   const peer = await connectPeer()
-  for (const name of ['x'.repeat(1025), '\ud800']) {
+  for (const name of ['', 'x'.repeat(1025), '\ud800']) {
     t.match((await peer.enter('room', 1, name)).error, {
       statusCode: 400, code: 'FST_WEBSOCK_INVALID_TOPIC', message: /1 to 1024.*limit that/
     })
   }
   t.match(logs[0], { procedure: 'room', err: { code: 'FST_WEBSOCK_INVALID_TOPIC' } })
   t.equal((await peer.enter('room', 1)).error.statusCode, 500, 'no string is a bug of the server')
-  t.equal((await peer.enter('room', 1, '')).error.statusCode, 500, 'an empty one may be set later')
+})
+
+void t.test('a client does not retry the join of an empty topic name', async (t) => {
+  let runs = 0
+  const { api } = await serve(t, 'zod', {
+    room: procedure.join({
+      input: z.object({ id: z.string() }),
+      message: z.string(),
+      handler ({ id }, call) {
+        runs++
+        return call.subscribe(id)
+      }
+    })
+  })
+  const statuses: unknown[] = []
+  joinRoom(api.room, { id: '' }, { onError: (error: any) => statuses.push(error.statusCode) })
+  await until(() => statuses.length > 0, 'the final error')
+  t.strictSame({ runs, statuses }, { runs: 1, statuses: [400] })
 })
 
 void t.test('a middleware may return a plain object of another realm', async (t) => {

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { createProcedure } from '../../src/index.ts'
-import { connect } from '../../src/testing/index.ts'
+import { ask } from '../helpers/client.ts'
 import { startServer } from '../helpers/server.ts'
 
 const ping = createProcedure().query({ handler: () => 'pong' })
@@ -12,6 +12,8 @@ const MISTAKES: ReadonlyArray<readonly [procedures: unknown, problem: string]> =
   [{ users: { then: ping } }, 'procedures.users.then` must be renamed'],
   [{ 'users.ping': ping }, 'procedures.users.ping` must be renamed'],
   [{ '': ping }, 'procedures.` must be renamed'],
+  [() => 1, 'procedures` must be a procedure, or a plain object'],
+  [{ add: () => 1 }, 'procedures.add` must be a procedure, or a plain object'],
   [{ ping, helper: () => 1 }, 'procedures.helper` must be a procedure, or a plain object'],
   [{ ping, users: undefined }, 'procedures.users` must be a procedure, or a plain object'],
   [{ ping, list: [ping] }, 'procedures.list` must be a procedure, or a plain object'],
@@ -28,15 +30,17 @@ void t.test('an invalid member of `procedures` stops the start, and is named', a
   }
 })
 
-void t.test('a property named `procedures` without a procedure is ignored', async (t) => {
-  const received: unknown[] = []
-  const websocketHandler = {
-    procedures: { 'math.add': () => 1, then: 2 },
-    handleIn ({ data }: { data: unknown }) { received.push(data) }
-  }
-  const { app } = await startServer(t, (app) => app.get('/', { websocketHandler }))
-  const client = await connect(app, '/', { timeoutMs: 20_000 })
-  client.send({ $call: 'math.add', ref: '1' })
-  await client.close()
-  t.strictSame([received, client.received], [['{"$call":"math.add","ref":"1"}'], []])
+void t.test('a `procedures` getter that throws stops the start', async (t) => {
+  const websocketHandler = { get procedures (): never { throw new Error('not yet') } }
+  await t.rejects(startServer(t, (app) => app.get('/', { websocketHandler })), {
+    message: 'not yet'
+  })
+})
+
+void t.test('a route whose `procedures` is empty passes a call to handleIn', async (t) => {
+  const { url } = await startServer(t, (app) => app.get('/', {
+    websocketHandler: { procedures: {}, handleIn: (message, _state, ws) => ws.push(message) }
+  }))
+  const call = '{"$call":"add","ref":1}'
+  t.equal(await ask(t, url('/'), call), call)
 })

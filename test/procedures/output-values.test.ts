@@ -1,13 +1,16 @@
 import { runInNewContext } from 'node:vm'
 import { decode, encode } from '@msgpack/msgpack'
+import { Ajv } from 'ajv'
 import t from 'tap'
 import { Type } from 'typebox'
 import * as v from 'valibot'
 import { z } from 'zod'
 import { typed } from '../../src/index.ts'
 import { until } from '../helpers/until.ts'
-import { outcomeOf, serve, warningsOf, type Compiler, type Library } from './libraries.ts'
-import { messagesOf, procedure } from './server.ts'
+import {
+  COMPILERS, outcomeOf, serve, warningsOf, type Compiler, type Library
+} from './libraries.ts'
+import { brief, messagesOf, procedure } from './server.ts'
 
 const codec = { opcode: 'binary', encode: (message: unknown) => encode(message), decode }
 const WITH_CODEC = { options: { codec }, clientOptions: { codec } }
@@ -76,34 +79,45 @@ for (const [title, [compiler, schema]] of Object.entries(KEEPING_COMPILERS)) {
   })
 }
 
+/** Validates with Ajv, which knows neither the refinements nor the transforms of zod. */
+const viaJsonSchema: Compiler = ({ schema }) =>
+  new Ajv({ strict: false }).compile(z.toJSONSchema(schema, { target: 'draft-7', io: 'input' }))
+
+void t.test('a transform masks a field although the validator returns a boolean', async (t) => {
+  const schema = z.object({ card: z.string().transform((card) => `****${card.slice(-4)}`) })
+  const value = { card: '4242424242424242' }
+  const { received, logs } = await sendEverywhere(t, viaJsonSchema, schema, value)
+  t.strictSame(received, Array(5).fill({ card: '****4242' }))
+  t.strictSame(logs, [])
+})
+
+void t.test('a result that only the validator accepts fails the call with 500', async (t) => {
+  const output = z.object({ name: z.string().refine((name) => name !== '') })
+  const { connectPeer, logs } = await serve(t, viaJsonSchema, {
+    me: procedure.query({ output, handler: () => ({ ...USER, name: '' }) })
+  })
+  const peer = await connectPeer()
+  t.equal(brief(await peer.ask('me')), 'me 500')
+  t.notMatch(peer.client.received.join(), /secret/)
+  t.match(logs, [{ procedure: 'me', err: { code: 'FST_WEBSOCK_UNSENDABLE' } }])
+})
+
 class Account {
   name = 'Ada'
   card = '4111 1111'
   passwordHash = 'secret'
-  toJSON (): object { return { name: this.name, card: '****', isAdmin: true } }
+  toJSON (): object { return { name: this.name, card: '****' } }
 }
-const accepting: Compiler = ({ schema }) => (data) => schema.safeParse(data).success
-const AccountSchema = z.object({ name: z.string(), card: z.string() })
 
-void t.test('what toJSON masks stays masked if the validator returns a boolean', async (t) => {
-  const schema = z.object({ accounts: z.array(AccountSchema), at: z.date() })
-  const at = new Date(0)
-  const value = Object.freeze({ accounts: Object.freeze([new Account()]), at, internal: 1 })
-  const { received, logs } = await sendEverywhere(t, accepting, schema, value)
-  const accounts = [{ name: 'Ada', card: '****' }]
-  t.strictSame(received.slice(0, 4), Array(4).fill({ accounts, at }))
-  t.strictSame(received[4], { accounts, at: at.toISOString() })
-  t.strictSame(logs, [])
-})
+const VALIDATORS = { 'a copy': COMPILERS.zod, 'a boolean': viaJsonSchema }
 
-void t.test('a required field that toJSON omits stays hidden, with a warning', async (t) => {
-  const output = AccountSchema.extend({ passwordHash: z.string() })
-  const { api, logs } = await serve(t, accepting, {
-    me: procedure.query({ output, handler: () => new Account() })
+for (const [title, compiler] of Object.entries(VALIDATORS)) {
+  void t.test(`a z.object bypasses toJSON if the validator returns ${title}`, async (t) => {
+    const schema = z.object({ name: z.string(), card: z.string() })
+    const { received } = await sendEverywhere(t, compiler, schema, new Account())
+    t.strictSame(received, Array(5).fill({ name: 'Ada', card: '4111 1111' }))
   })
-  t.strictSame(await api.me(), new Account().toJSON())
-  t.strictSame(warningsOf(logs), ['me output'])
-})
+}
 
 void t.test('warns of a schema that cannot strip', async (t) => {
   const isUser = (value: any): boolean => typeof value?.name === 'string'

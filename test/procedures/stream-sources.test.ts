@@ -135,12 +135,17 @@ void t.test('a generator is not started for a client that has left', async (t) =
 })
 
 for (const isAsync of [true, false]) {
-  void t.test(`an early return of a caller runs a generator's finally (${isAsync})`, async (t) => {
-    const { messages, isClosed } = openGenerator()
-    const { caller } = await startFeed(t, () => isAsync ? turns().then(() => messages) : messages)
+  const kind = isAsync ? 'an async' : 'a synchronous'
+  void t.test(`an early return of a caller starts no generator of ${kind} handler`, async (t) => {
+    let hasStarted = false
+    async function * work (): AsyncGenerator<number> {
+      hasStarted = true
+      yield 1
+    }
+    const { caller, seen } = await startFeed(t, () => isAsync ? turns().then(work) : work())
     const reader = caller.feed()
     await Promise.all([reader.next(), reader.return()])
-    t.equal(isClosed(), true)
+    t.strictSame([hasStarted, seen.cleanups], [false, 1])
   })
 }
 

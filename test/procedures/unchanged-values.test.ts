@@ -2,26 +2,30 @@ import t from 'tap'
 import { Type } from 'typebox'
 import * as v from 'valibot'
 import { z } from 'zod'
-import { serve, warningsOf, type Compiler } from './libraries.ts'
+import { outcomeOf, serve, type Compiler } from './libraries.ts'
 import { procedure } from './server.ts'
 
 const accepting: Compiler = ({ schema }) => (data) =>
   schema['~standard'].validate(data).issues === undefined
 const euros = z.number().transform((cents) => cents / 100)
 
-/** The schema, what the handler returns, what arrives, and the field of the warning. */
-const CASES: Record<string, [object, unknown, unknown, string?]> = {
-  'a transformed value': [z.object({ price: euros }), { price: 12 }, { price: 12 }, '/price'],
-  'a transformed root': [euros, 12, 12, ''],
-  'a transformed value beside an undeclared field': [
-    z.array(z.object({ price: euros, id: z.string().default(() => crypto.randomUUID()) })),
-    [{ price: 12, cost: 3 }], [{ price: 12 }], '/0/price'
+/** The schema, what the handler returns, and what arrives. */
+const CASES: Record<string, [object, unknown, unknown]> = {
+  'a transformed value': [z.object({ price: euros }), { price: 1200 }, { price: 12 }],
+  'a transformed root': [euros, 1200, 12],
+  'a default beside an undeclared field': [
+    z.array(z.object({ price: euros, currency: z.string().default('EUR') })),
+    [{ price: 1200, cost: 3 }], [{ price: 12, currency: 'EUR' }]
   ],
   'a transformed value of valibot': [
     v.object({ price: v.pipe(v.number(), v.transform((cents) => cents / 100)) }),
-    { price: 12, cost: 3 }, { price: 12 }, '/price'
+    { price: 1200, cost: 3 }, { price: 12 }
   ],
-  'a coerced value': [z.object({ id: z.coerce.string() }), { id: 1 }, { id: 1 }, '/id'],
+  'a coerced value': [z.object({ id: z.coerce.string() }), { id: 1 }, { id: '1' }],
+  'a field that a transform turns into undefined': [
+    z.object({ id: z.number(), hash: z.string().transform(() => undefined) }),
+    { id: 1, hash: 'secret' }, { id: 1 }
+  ],
   'a copied date': [z.coerce.date(), new Date(0), new Date(0)],
   'a field that a transform omits': [
     z.object({ id: z.number(), hash: z.string() }).transform(({ id }) => ({ id })),
@@ -44,15 +48,14 @@ const CASES: Record<string, [object, unknown, unknown, string?]> = {
   ]
 }
 
-void t.test('if the validator returns a boolean, a schema only drops fields', async (t) => {
+void t.test("if the validator returns a boolean, the schema's own result is sent", async (t) => {
   const procedures = Object.values(CASES).map(([output, value], index) =>
     [`get${index}`, procedure.query({ output, handler: () => value })])
   const { api, logs } = await serve(t, accepting, Object.fromEntries(procedures))
-  for (const [index, [title, [, , received, field]]] of Object.entries(CASES).entries()) {
+  for (const [index, [title, [, , received]]] of Object.entries(CASES).entries()) {
     t.strictSame(await api[`get${index}`](), received, title)
-    const warnings = field === undefined ? [] : [`get${index} output${field}`]
-    t.strictSame(warningsOf(logs.splice(0)), warnings, title)
   }
+  t.strictSame(logs, [])
 })
 
 void t.test('sends a nested proxy that throws for the keys that it does not know', async (t) => {
@@ -114,21 +117,13 @@ void t.test('strips a piped root if the validator returns the value as it was', 
   for (const name of Object.keys(outputs)) t.strictSame(await api[name](), { id: 1 }, name)
 })
 
-void t.test('sends a value that a transform would turn into undefined or a Set', async (t) => {
-  const text = z.string().nullable().transform((value) => value || undefined)
-  const toSet = <Item>(items: Item[]): Set<Item> => new Set(items)
-  const output = z.object({
-    missing: text,
-    empty: text,
-    list: z.array(text),
-    tags: z.array(z.object({ id: z.number() })).transform(toSet),
-    hash: z.string().optional().transform(() => undefined)
-  })
-  const sent = { missing: null, empty: '', list: [null, 'a'], tags: [{ id: 1 }] }
-  const row = { ...sent, tags: [{ id: 1, owner: 'secret' }], hash: 'secret' }
-  const { api, logs } = await serve(t, accepting, {
-    get: procedure.query({ output, handler: () => row })
-  })
-  t.strictSame(await api.get(), sent)
-  t.strictSame(warningsOf(logs), ['get output/missing'])
+void t.test('a transform into a Set fails the call, with any validator', async (t) => {
+  const output = z.object({ tags: z.array(z.string()).transform((tags) => new Set(tags)) })
+  for (const library of [accepting, 'zod'] as const) {
+    const { api, logs } = await serve(t, library, {
+      get: procedure.query({ output, handler: () => ({ tags: ['a'] }) })
+    })
+    t.equal((await outcomeOf(api.get())).statusCode, 500)
+    t.match(logs, [{ err: { code: 'FST_WEBSOCK_UNSENDABLE', message: /the Set at result\/tags/ } }])
+  }
 })

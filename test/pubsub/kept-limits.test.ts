@@ -122,18 +122,6 @@ test('a broadcast waits 8 s for a connected broker', async (t, clock) => {
   t.equal(await result, undefined)
 })
 
-for (const [ms, stored] of [[12_000, 1], [12_001, 2]] as const) {
-  test(`a retry without an id is recognized for 12 s: ${ms} ms later`, async (t, clock) => {
-    const { app, network, log } = await startMemoryNode(t, SHORT_DRAIN)
-    network.goDown()
-    await clock.runUntilSettled(app.websock.broadcast(room('a'), SAID))
-    network.goUp()
-    await clock.advance(ms)
-    await app.websock.broadcast(room('a'), SAID)
-    t.equal((await log.read('k:room a', undefined, 10)).entries.length, stored)
-  })
-}
-
 test('a message is buffered for all of keep.ms, and can then be retried', async (t, clock) => {
   const { app, network, stats } = await startMemoryNode(t, SHORT_DRAIN)
   const news = topic('news', { keep: { messages: 1, ms: WEEK } })

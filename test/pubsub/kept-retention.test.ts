@@ -7,7 +7,7 @@ import type { App, Teardown } from '../helpers/server.ts'
 import { logsMatching, readHistory, SkippingClock, startNode } from './kept-helpers.ts'
 
 /** Returns an engine whose log ignores the `retention` of `read`, and may hide entry ages. */
-function createOlderEngine (network: MemoryNetwork, { hasAges }: { hasAges: boolean }): Engine {
+function createSimpleEngine (network: MemoryNetwork, { hasAges }: { hasAges: boolean }): Engine {
   const engine = network.createEngine()
   const log = engine.log as EngineLog
   const { read } = log
@@ -21,7 +21,7 @@ function createOlderEngine (network: MemoryNetwork, { hasAges }: { hasAges: bool
 
 const ENGINES: Readonly<Record<string, (network: MemoryNetwork) => Engine>> = {
   'a log with ages': (network) => network.createEngine(),
-  'a log without ages': (network) => createOlderEngine(network, { hasAges: false })
+  'a log without ages': (network) => createSimpleEngine(network, { hasAges: false })
 }
 
 // The rooms keep their messages for 60 s.
@@ -93,7 +93,7 @@ void t.test('a reduced keep.ms applies after a restart, even if the log ignores 
   await before.app.websock.broadcast(weekLong, { event: 'said', n: 1 })
   await before.app.close()
   await clock.advance(61_000)
-  const after = await startNode(t, createOlderEngine(network, { hasAges: true }))
+  const after = await startNode(t, createSimpleEngine(network, { hasAges: true }))
   t.strictSame(await readHistory(t, after), [])
 })
 

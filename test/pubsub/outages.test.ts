@@ -235,7 +235,7 @@ test('ref.ask rejects if the other node is silent, down or unreachable', async (
   const client = await two.join('r')
   const ask = (address: string, timeoutMs?: number): Promise<unknown> =>
     one.app.websock.ref(address).ask({ text: '?' }, timeoutMs === undefined ? {} : { timeoutMs })
-  const unanswered = ask('older.1', 30)
+  const unanswered = ask('silent.1', 30)
   await clock.runUntilSettled(unanswered)
   await t.rejects(unanswered, { statusCode: 504, message: /30 ms have passed/ })
   const unsendable = one.app.websock.ref(addressOf(client)).ask(() => 1n)

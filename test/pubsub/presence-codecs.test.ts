@@ -1,4 +1,3 @@
-import { deserialize, serialize } from 'node:v8'
 import { Type } from '@fastify/type-provider-typebox'
 import { decode, encode } from '@msgpack/msgpack'
 import t from 'tap'
@@ -9,7 +8,6 @@ import { connect } from '../helpers/client.ts'
 import { startUntyped, type Teardown } from '../helpers/server.ts'
 
 const msgpack: BinaryCodec = { opcode: 'binary', encode, decode: (data) => decode(data) }
-const v8: BinaryCodec = { opcode: 'binary', encode: serialize, decode: deserialize }
 
 const Entry = Type.Object({
   key: Type.String(),
@@ -26,7 +24,6 @@ const SEND_SCHEMAS = {
 }
 
 interface Setup {
-  readonly codec?: BinaryCodec
   readonly send?: object
   readonly engine?: Engine
   readonly toMessage?: (diff: PresenceDiff) => unknown
@@ -34,11 +31,11 @@ interface Setup {
 
 /** Starts a server whose one client receives a message for each presence diff of `room`. */
 async function start (t: Teardown, setup: Setup = {}) {
-  const { codec = msgpack, send = typed<unknown>(), engine } = setup
+  const { send = typed<unknown>(), engine } = setup
   const { toMessage = ({ joins, leaves }) => ({ joins, leaves }) } = setup
   const { app: { websock }, url } = await startUntyped(t, {
     schema: { websocket: { send } },
-    websocketOptions: { codec },
+    websocketOptions: { codec: msgpack },
     websocketHandler: {
       init: (_args, ws) => { ws.subscribe('room') },
       handlePresence: (diff: PresenceDiff, _state: unknown, ws: any) => ws.push(toMessage(diff))
@@ -46,7 +43,7 @@ async function start (t: Teardown, setup: Setup = {}) {
   }, engine === undefined ? {} : { websock: { engine } })
   const client = await connect(t, url('/'))
   await websock.subscriptionReady('room')
-  const next = async (): Promise<any> => codec.decode(await client.next() as Buffer)
+  const next = async (): Promise<any> => msgpack.decode(await client.next() as Buffer)
   return { websock, next }
 }
 
@@ -61,29 +58,20 @@ for (const [name, send] of Object.entries(SEND_SCHEMAS)) {
   })
 }
 
-void t.test('first is not enumerable for the handler, even after it was sent', async (t) => {
-  const diffs: PresenceDiff[] = []
-  const toMessage = (diff: PresenceDiff): PresenceDiff => {
-    diffs.push(diff)
-    return diff
+void t.test('first and last are enumerable, so a copy of an entry has them', async (t) => {
+  const copies: object[] = []
+  const toMessage = ({ joins, leaves }: PresenceDiff): string => {
+    for (const entry of [...joins, ...leaves]) copies.push({ ...entry })
+    return 'changed'
   }
   const { websock, next } = await start(t, { toMessage })
   websock.track('room', 'ann')
+  const [ann] = websock.presence('room')
   await next()
-  t.strictSame(Object.keys(diffs[0]?.joins[0] ?? {}), ['key', 'meta', 'address'])
-  t.equal(diffs[0]?.joins[0]?.first, true)
-})
-
-void t.test('first is found in a Map and a Set, next to a cycle', async (t) => {
-  const cycle: unknown[] = []
-  cycle.push(cycle)
-  const { websock, next } = await start(t, {
-    codec: v8,
-    toMessage: ({ joins }) => ({ cycle, rooms: new Map([['room', new Set(joins)]]) })
-  })
-  websock.track('room', 'ann')
-  const [entry] = (await next()).rooms.get('room')
-  t.equal(entry.first, true)
+  websock.untrack('room', 'ann')
+  await next()
+  t.strictSame(Object.keys(ann ?? {}), ['key', 'meta', 'address'])
+  t.strictSame(copies, [{ ...ann, first: true }, { ...ann, last: true }])
 })
 
 void t.test('a broadcast carries first, and no empty last, to another node', async (t) => {

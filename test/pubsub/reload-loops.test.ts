@@ -81,7 +81,7 @@ exactTest('a long loop delays a gap by at most five minutes', async (t, clock) =
   const network = new MemoryNetwork()
   const node = await startRejected(t, clock, network)
   const { engine } = await startEngine(t, network.createEngine())
-  await engine.publish('p', Buffer.from('\x01\x0a\0\x04peer\0\r{"topics":["a"],"hops":100}'))
+  await engine.publish('p', Buffer.from('\x01\x0a\0\x04peer\0{"topics":["a"],"hops":100}'))
   t.equal(await clock.runUntil(() => node.gaps === 1, 310_000), 300_000)
 })
 

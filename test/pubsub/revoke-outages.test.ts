@@ -1,7 +1,6 @@
 import type { Test } from 'tap'
 import type { Engine } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
-import { startEngine } from '../helpers/engines.ts'
 import { room } from '../helpers/kept-rooms.ts'
 import { startServer } from '../helpers/server.ts'
 import { test, type FrozenClock } from './frozen-clock.ts'
@@ -87,12 +86,12 @@ test('endJoins waits 5 s for a history that is slower than the broker', async (t
   await t.rejects(ended, UNCONFIRMED)
 })
 
-test('revoke settles within 5 s if the broker connects just before', async (t, clock) => {
+test('revoke does not wait for the other nodes after the broker connects', async (t, clock) => {
   const { websock, network } = await start(t, clock, { isReady: false })
   const revoked = websock.revoke('a')
   await clock.advance(4_900)
   network.goUp()
-  t.equal(await clock.runUntilSettled(revoked), 100)
+  t.equal(await clock.runUntilSettled(revoked), 0)
   await t.resolves(revoked)
 })
 
@@ -103,19 +102,4 @@ test('app.close() sends an end that was not awaited', async (t, clock) => {
   await clock.runUntilSettled(app.close())
   await t.resolves(ended)
   t.strictSame(broker.topics, ['e:room a'])
-})
-
-test('a node that has just started still notices a peer that lacks revoke', async (t, clock) => {
-  const { websock, network, broker } = await start(t, clock, { isReady: false })
-  const revoked = websock.revoke('a')
-  network.goUp()
-  const { engine: peer } = await startEngine(t, network.createEngine())
-  await clock.advance(100)
-  const beat = '{"type":"beat","version":0,"hello":false,"tags":true,"replaces":true}'
-  await peer.publish('p', Buffer.from(`\x01\x03\0\x03old\0${beat}`))
-  await clock.runUntilSettled(revoked)
-  await t.rejects(revoked, { code: UNCONFIRMED.code, message: /until that node is upgraded/ })
-  t.strictSame(broker.topics, ['t:a'], 'it was sent all the same')
-  await clock.runUntil(() => websock.stats().presence.nodes === 1)
-  await t.resolves(websock.revoke('a'), 'the peer is gone')
 })

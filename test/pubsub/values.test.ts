@@ -12,7 +12,7 @@ import { typed } from '../../src/server/schemas/typed.ts'
 import { connect, type Client } from '../helpers/client.ts'
 import { startEngine } from '../helpers/engines.ts'
 import { runs } from '../helpers/random.ts'
-import { startServer, type App, type Teardown } from '../helpers/server.ts'
+import { startServer, type Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 
 const json: TextCodec = { opcode: 'text', encode: JSON.stringify, decode: JSON.parse }
@@ -142,34 +142,46 @@ void t.test('an info with a Date matches a date-time schema on another node', as
   t.equal((infos[1]?.[1] as Deadline).year, 1970)
 })
 
-void t.test('a 0.2 node receives plain JSON, even before it is discovered', async (t) => {
+void t.test('a node that does not know the others yet publishes each value once', async (t) => {
   const network = new MemoryNetwork()
-  const old = await startEngine(t, network.createEngine())
-  await old.engine.subscribe('t:infos')
-  // The third byte is the form. Version 0.2 reads the forms 0 to 2.
-  const readBodies = (): unknown[] => old.received.splice(0)
-    .filter(({ payload }) => Number(payload[2]) <= 2)
-    .map(({ payload }) => JSON.parse(String(Buffer.from(payload)).split('\0').at(-1) ?? ''))
+  const observer = await startEngine(t, network.createEngine())
+  await observer.engine.subscribe('t:infos')
   const engine = network.createEngine()
-  const nodes = [await start(t, engine), await start(t, network.createEngine())]
-  const { websock } = nodes[0]?.app as App
-  await until(() => nodes.every(({ app }) => app.websock.ready()), 'ready')
-  const values = [{ at: new Date(0), no: undefined }, [new Uint8Array(1)], [NaN], { n: 1 }]
-  const publish = async (): Promise<void> => {
-    for (const value of values) websock.publish('infos', value)
-    await until(() => nodes.every(({ infos }) => infos.length === values.length), 'all infos')
-    for (const { infos } of nodes) t.strictSame(infos.splice(0), values.map(show))
-    t.strictSame(readBodies(), [{ at: '1970-01-01T00:00:00.000Z' }, [{ 0: 0 }], [null], { n: 1 }])
-  }
+  const [here, there] = [await start(t, engine), await start(t, network.createEngine())]
+  const { websock } = here.app
+  await until(() => websock.ready() && there.app.websock.ready(), 'ready')
   network.goDown(engine)
   network.goUp(engine)
   await until(() => websock.stats().engine?.topicsMissing === 0, 'all topics')
   t.notOk(websock.ready(), 'it does not know the others yet')
-  await publish()
-  const beat = '{"type":"beat","version":0,"hello":false}'
-  await old.engine.publish('p', Buffer.from(`\x01\x03\0\x03old\0${beat}`))
-  await until(() => nodes.every(({ app }) => app.websock.stats().presence.nodes === 3), 'three')
-  await publish()
+
+  const bytes = Uint8Array.of(1)
+  const values = [bytes, Buffer.of(1), { opcode: 'binary', data: bytes }, { at: new Date(0) }]
+  for (const value of values) websock.publish('infos', value)
+  await until(() => there.infos.length === values.length, 'all infos')
+  t.strictSame(there.infos, values.map(show))
+  t.equal(observer.received.length, values.length)
+})
+
+void t.test('a value that a node of 1.2.2 sends in two forms arrives once', async (t) => {
+  const network = new MemoryNetwork()
+  const peer = await startEngine(t, network.createEngine())
+  const { app, infos, logs } = await start(t, network.createEngine())
+  await app.websock.subscriptionReady('infos')
+  const at = new Date(0)
+  await peer.engine.subscribe('t:infos')
+  app.websock.publish('infos', { at })
+  await until(() => peer.received.length === 1, 'the tagged JSON')
+  const tagged = String(Buffer.from(peer.received[0]!.payload)).split('\0').at(-1)
+  infos.length = 0
+
+  // The third byte is the form: 0 for plain JSON, and 5 for a tagged copy.
+  const plainCopy = `\x01\0\0\x04peer\0\r${JSON.stringify({ at })}`
+  const taggedCopy = `\x01\0\x05\x04peer\0${tagged}`
+  await peer.engine.publish('t:infos', Buffer.from(plainCopy))
+  await peer.engine.publish('t:infos', Buffer.from(taggedCopy))
+  await until(() => infos.length > 0, 'the info')
+  t.strictSame([infos, logs], [[show({ at })], []])
 })
 
 /** Two nodes with a client each, whose route has these schemas. */
