@@ -30,7 +30,8 @@ void t.test('a bare message is answered with ws.push(message)', async (t) => {
 })
 
 void t.test('a `guard` with a bare value is told to return nothing, also for a call', async (t) => {
-  const advice = 'To let a message pass, `guard` returns nothing'
+  const advice = 'To let a message pass, `guard` returns nothing. ' +
+    'To reject it, return ws.push(…) or ws.stop()'
   const procedures = { get: procedure.query({ handler: bare }) }
   const handler = { guard: bare, handleIn () {}, procedures }
   t.equal(await adviceOf(t, handler, {}), advice)

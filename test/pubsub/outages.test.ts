@@ -255,7 +255,7 @@ test('a node that never sends its snapshot does not block readiness', async (t, 
   await engine.subscribe('p')
   const { app } = await startNode(t, network.createEngine())
   await until(() => received.length > 0, 'its first heartbeat')
-  const beat = '{"type":"beat","version":7,"hello":false}'
+  const beat = '{"type":"beat","version":7,"size":1,"bytes":40,"hello":false}'
   const sendBeat = () => engine.publish('p', Buffer.from(`\x01\x03\0\x03mum\0${beat}`))
   await sendBeat()
   // Keep sending heartbeats, because a silent node is removed after 3 to 4 s.

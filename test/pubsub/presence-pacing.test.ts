@@ -75,7 +75,7 @@ void t.test('a snapshot has no entry that a subscriber tracks after its version'
     onPresenceDiff: () => owner.track('lobby', 'greeter', null, 'a.1')
   })
   owner.track('room', 'ann', null, 'a.1')
-  owner.receive('b', { type: 'ask', of: 'a' })
+  owner.receive('b', { type: 'ask', of: 'a', direct: false })
   owner.tick()
   // No delta reports this, because the entry has come and gone within one batch.
   owner.untrack('lobby', 'greeter', 'a.1')
