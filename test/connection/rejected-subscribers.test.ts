@@ -97,15 +97,15 @@ void t.test('a stop delivers the broadcasts of a topic that was subscribed befor
   t.strictSame(outcome, { code: 4403, received: ['public'] })
 })
 
-void t.test('a guard that passes releases its broadcasts before the call runs', async (t) => {
+void t.test('a call that closes the connection drops what its guard has held', async (t) => {
   const enter = procedure.mutation({ handler: (_input, { ws }) => ws.close(4403) })
   const { peer } = await start(t, { enter }, {
     schemas: { send: typed() },
     handler: { guard: (_message, _state, ws) => subscribeAndCheck(ws) }
   })
   peer.call('enter', 1)
-  t.equal(await peer.next(), 'private')
   t.equal((await peer.client.closed).code, 4403)
+  t.strictSame(peer.client.received, [])
 })
 
 void t.test('a guard that rejects a call with a stop drops the held broadcasts', async (t) => {
