@@ -235,7 +235,7 @@ test('ref.ask rejects if the other node is silent, down or unreachable', async (
   const client = await two.join('r')
   const ask = (address: string, timeoutMs?: number): Promise<unknown> =>
     one.app.websock.ref(address).ask({ text: '?' }, timeoutMs === undefined ? {} : { timeoutMs })
-  const unanswered = ask('older.1', 30)
+  const unanswered = ask('silent.1', 30)
   await clock.runUntilSettled(unanswered)
   await t.rejects(unanswered, { statusCode: 504, message: /30 ms have passed/ })
   const unsendable = one.app.websock.ref(addressOf(client)).ask(() => 1n)
@@ -255,7 +255,7 @@ test('a node that never sends its snapshot does not block readiness', async (t, 
   await engine.subscribe('p')
   const { app } = await startNode(t, network.createEngine())
   await until(() => received.length > 0, 'its first heartbeat')
-  const beat = '{"type":"beat","version":7,"hello":false}'
+  const beat = '{"type":"beat","version":7,"size":1,"bytes":40,"hello":false}'
   const sendBeat = () => engine.publish('p', Buffer.from(`\x01\x03\0\x03mum\0${beat}`))
   await sendBeat()
   // Keep sending heartbeats, because a silent node is removed after 3 to 4 s.
