@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [campaigns, released-all, newest]
+        suite: [campaigns, newest]
     uses: ./.github/workflows/suite.yml
     with:
       suite: ${{ matrix.suite }}

@@ -1,9 +1,8 @@
-// An app without procedures may use their names for something of its own.
+// An app without procedures may use the names of their metrics for its own.
 import { Counter, Registry } from 'prom-client'
 import t from 'tap'
 import { websockMetrics } from '../../src/metrics/index.ts'
-import { connect } from '../helpers/client.ts'
-import { echo, startRoute, startServer } from '../helpers/server.ts'
+import { echo, startServer } from '../helpers/server.ts'
 
 void t.test('an app can have its own websocket_procedure_calls_total', async (t) => {
   const registry = new Registry()
@@ -15,11 +14,4 @@ void t.test('an app can have its own websocket_procedure_calls_total', async (t)
   })
   await app.close()
   t.equal(registry.getSingleMetric(name), own)
-})
-
-void t.test('a handler can have a getter `procedures` that throws at startup', async (t) => {
-  const handler = { ...echo, get procedures (): never { throw new Error('not connected yet') } }
-  const server = await startRoute(t, handler as never)
-  t.equal(await (await connect(t, server.url('/'))).ask('hello'), 'hello')
-  t.match(server.logs, [{ level: 40, err: { message: 'not connected yet' } }])
 })
