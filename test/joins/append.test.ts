@@ -6,8 +6,10 @@ import { startRoute, type Teardown } from '../helpers/server.ts'
 import { connect } from '../helpers/client.ts'
 import { openRaw, text, wire } from '../helpers/raw.ts'
 import { gate, turns, until } from '../helpers/until.ts'
-import { HIDDEN } from '../requests/helpers.ts'
-import { APPENDERS, lines, open, startRooms, textsFor } from './helpers.ts'
+import { HIDDEN } from '../procedures/failures.ts'
+import { procedure } from '../procedures/server.ts'
+import { APPENDERS } from './appenders.ts'
+import { lines, open, startRooms, takeRest, textsFor } from './helpers.ts'
 
 /** Returns an engine that stores a message only after `confirm` has been called. */
 function createSlowEngine () {
@@ -26,73 +28,72 @@ function createSlowEngine () {
 
 async function startSlow (t: Teardown) {
   const slow = createSlowEngine()
-  const rooms = await startRooms(t, { requests: APPENDERS }, { websock: { engine: slow.engine } })
+  const rooms = await startRooms(t, { procedures: APPENDERS, websock: { engine: slow.engine } })
   await rooms.websock.engineReady()
   return { ...slow, ...rooms }
 }
 
 void t.test('sends the message to the appending connection too, with its position', async (t) => {
-  const { peer } = await startRooms(t, {
-    requests: {
-      say: async (_message, _state, ws) => ws.reply(await ws.append(lines('a'), {}, { id: '1' }))
-    }
+  const say = procedure.mutation({
+    handler: (_input, call) => call.append(lines('a'), {}, { id: '1' })
   })
+  const { peer } = await startRooms(t, { procedures: { say } })
   const { topics } = await open(peer, 'a')
-  peer.send({ event: 'say', ref: 1 })
-  const messages = await peer.rest()
+  peer.call('say', 1)
+  const messages = await takeRest(peer)
   const { result: position } = messages.find(({ $reply }) => $reply === 1)
-  t.strictSame(messages.filter(({ $topic }) => $topic), [{ position, $topic: topics[1] }])
+  t.strictSame(messages.filter(({ $topic }) => $topic), [
+    { $topic: topics[1], position, $message: {} }
+  ])
 })
 
 void t.test('deduplicates by id', async (t) => {
-  const { peer } = await startRooms(t, { requests: APPENDERS })
+  const { peer } = await startRooms(t, { procedures: APPENDERS })
   const joined = await open(peer, 'a')
-  for (const ref of [1, 1, 2]) peer.send({ event: 'awaiting', text: `line ${ref}`, ref })
-  t.strictSame(textsFor(joined, await peer.rest()), ['line 1', 'line 2'])
+  for (const ref of [1, 1, 2]) peer.call('awaiting', ref, `line ${ref}`)
+  t.strictSame(textsFor(joined, await takeRest(peer)), ['line 1', 'line 2'])
 })
 
-for (const event of Object.keys(APPENDERS)) {
-  void t.test(`${event}: the reply waits until the message is stored`, async (t) => {
+for (const path of Object.keys(APPENDERS)) {
+  void t.test(`${path}: the reply waits until the message is stored`, async (t) => {
     const { peer, confirm, isAppending } = await startSlow(t)
-    peer.send({ event, text: 'hi', ref: 1 })
+    peer.call(path, 1, 'hi')
     await until(isAppending)
     await turns()
     t.strictSame(peer.client.received, [])
     confirm()
-    t.strictSame(await peer.next(), { $reply: 1, result: null })
+    t.strictSame(await peer.next(), { $reply: 1 })
   })
 }
 
 void t.test('a client that half-closes its socket is not acknowledged early', async (t) => {
   const { engine, confirm, isAppending } = createSlowEngine()
-  const { server } = await startRooms(t, {
-    requests: {
-      async say (_message, _state, ws) {
-        void ws.append(lines('a'), { text: 'hi' }, { id: '1' })
-        await once(ws.signal, 'abort')
-        return ws.reply()
-      }
+  const say = procedure.mutation({
+    async handler (_input, { ws }) {
+      void ws.append(lines('a'), { text: 'hi' }, { id: '1' })
+      await once(ws.signal, 'abort')
     }
-  }, { websock: { engine } })
+  })
+  const { server } = await startRooms(t, { procedures: { say }, websock: { engine } })
   const client = await openRaw(t, server.port, { allowHalfOpen: true })
-  client.socket.end(text('{"event":"say","ref":1}'))
+  client.socket.end(text('{"$call":"say","ref":1}'))
   await until(isAppending)
   await turns()
   t.strictSame(wire(client), [])
   confirm()
   await client.ended
-  t.equal(wire(client)[0], 'text {"$reply":1,"result":null}')
+  t.equal(wire(client)[0], 'text {"$reply":1}')
 })
 
-void t.test('inside ws.replyLater it does not block other requests', async (t) => {
+void t.test('in a concurrent mutation it does not block other calls', async (t) => {
   const { peer, confirm } = await startSlow(t)
-  peer.send({ event: 'later', text: 'hi', ref: 1 })
+  peer.call('concurrent', 1, 'hi')
   t.strictSame(await peer.rest(), [])
   confirm()
   t.equal((await peer.next()).$reply, 1)
 })
 
-void t.test('delays the result, but not ws.send, on a route without replies', async (t) => {
+void t.test('delays the result, but not ws.send, on a route without procedures', async (t) => {
   const { engine, confirm, isAppending } = createSlowEngine()
   const server = await startRoute(t, {
     handleIn (_message, _state, ws) {
@@ -112,15 +113,16 @@ void t.test('delays the result, but not ws.send, on a route without replies', as
 
 void t.test('throws a coded error on an engine without history', async (t) => {
   const engine = new MemoryNetwork().createEngine()
-  const { peer, logs } = await startRooms(t, { requests: APPENDERS }, { websock: { engine } })
-  t.strictSame(await peer.ask({ event: 'hasty', text: 'hi', ref: 1 }), { $reply: 1, error: HIDDEN })
+  const { peer, logs } = await startRooms(t, { procedures: APPENDERS, websock: { engine } })
+  t.strictSame((await peer.ask('hasty', 'hi')).error, HIDDEN)
   t.equal(logs.at(-1)?.err?.code, 'FST_WEBSOCK_NO_HISTORY')
 })
 
 void t.test('throws for a topic without keep', async (t) => {
-  const { peer, logs } = await startRooms(t, {
-    requests: { say: (_message, _state, ws) => ws.reply(ws.append('plain', {}, { id: '1' })) }
+  const say = procedure.mutation({
+    handler: (_input, call) => call.append('plain', {}, { id: '1' })
   })
-  t.strictSame((await peer.ask({ event: 'say', ref: 1 })).error, HIDDEN)
+  const { peer, logs } = await startRooms(t, { procedures: { say } })
+  t.strictSame((await peer.ask('say')).error, HIDDEN)
   t.match(logs[0]?.err, { code: 'FST_WEBSOCK_KEPT_TOPIC', message: /create it with/ })
 })

@@ -1,13 +1,14 @@
 import t from 'tap'
-import type { Websock } from '../../src/index.ts'
+import { typed, type Websock } from '../../src/index.ts'
 import { gate, turns, until } from '../helpers/until.ts'
-import { errorReply, start, statusError, type Callback } from '../requests/helpers.ts'
-import { countHeld, lines, open, REVOKED, startRooms, textsFor } from './helpers.ts'
+import { codedError, errorReply, type Callback } from '../procedures/failures.ts'
+import { procedure } from '../procedures/server.ts'
+import { countHeld, lines, ONE_ROOM, open, REVOKED, startRooms, takeRest, textsFor } from './helpers.ts'
 
-const handlePresence: Callback = (_diff, _state, ws) => ws.push({ text: 'presence' })
+const onPresence: Callback = (_diff, call) => call.send({ text: 'presence' })
 
-/** Causes an info and a presence diff in a room, and waits until they are in the mailbox. */
-async function queueEvents (websock: Websock, id: string): Promise<void> {
+/** Causes an info and a presence diff in a room, and waits until they are delivered. */
+async function causeEvents (websock: Websock, id: string): Promise<void> {
   websock.publish(id, { text: 'info' })
   websock.track(id, 'bob')
   await turns()
@@ -16,21 +17,21 @@ async function queueEvents (websock: Websock, id: string): Promise<void> {
 void t.test('a leave ends the subscription, the cursor and the presence entry', async (t) => {
   const { peer, websock } = await startRooms(t)
   await open(peer, 'a', 7)
-  t.strictSame(countHeld(websock), [1, 1, 1])
-  peer.send({ $leave: 7 })
+  t.strictSame(countHeld(websock), ONE_ROOM)
+  peer.leave(7)
   t.strictSame([await peer.rest(), countHeld(websock)], [[], [0, 0, 0]])
 })
 
 void t.test('a leave reaches neither the guard nor a callback', async (t) => {
   const seen: unknown[] = []
-  const record: Callback = (message) => { seen.push(message.event) }
+  const record: Callback = (message) => { seen.push(message.$call) }
   const { peer } = await startRooms(t, {
     handler: { guard: record, handleIn: record, handleInvalid: record }
   })
   await open(peer, 'a')
-  peer.send({ $leave: 'a' })
+  peer.leave('a')
   await peer.rest()
-  t.strictSame(seen, ['open', 'state'])
+  t.strictSame(seen, ['open', 'state', 'state'])
 })
 
 void t.test('malformed and unknown leaves are ignored', async (t) => {
@@ -39,66 +40,56 @@ void t.test('malformed and unknown leaves are ignored', async (t) => {
   for (const $leave of ['b', '', null, 1.5, true, {}, ['a'], 'x'.repeat(65), '__proto__']) {
     peer.send({ $leave })
   }
-  t.strictSame([await peer.rest(), countHeld(websock), logs], [[], [1, 1, 1], []])
-})
-
-void t.test('a route that has replies but no joins yet ignores a leave', async (t) => {
-  const { peer } = await start(t, { receive: { type: 'object', required: ['event'] } })
-  peer.send({ $leave: 1 })
-  t.strictSame(await peer.rest(), [])
+  t.strictSame([await peer.rest(), countHeld(websock), logs], [[], ONE_ROOM, []])
 })
 
 void t.test('a leave keeps what init and other joins hold', async (t) => {
-  const init = (_args: unknown, ws: any): void => { ws.subscribe('b') }
-  const { peer, websock } = await startRooms(t, { handler: { init } })
+  const init: Callback = (_args, ws) => { ws.subscribe('b') }
+  const { peer, websock } = await startRooms(t, { schemas: { send: typed() }, handler: { init } })
   await open(peer, 'a', 1)
   const staying = await open(peer, 'a', 2)
   await open(peer, 'b', 3)
-  peer.send({ $leave: 1 })
-  peer.send({ $leave: 3 })
+  peer.leave(1)
+  peer.leave(3)
   await peer.rest()
-  t.strictSame(countHeld(websock), [2, 1, 1])
+  t.strictSame(countHeld(websock), [4, 1, 1], 'one room, and the subscription of init')
   await websock.broadcast(lines('a'), { text: 'kept' })
   websock.broadcast('a', { text: 'plain' })
-  t.strictSame(textsFor(staying, await peer.rest()), ['kept', 'plain'])
+  t.strictSame(textsFor(staying, await takeRest(peer)), ['kept', 'plain'])
 })
 
 void t.test('a leave restores the presence meta of the join that stays', async (t) => {
-  const appear: Callback = ({ meta }, _state, ws) => {
-    ws.track('a', 'ann', meta)
-    return ws.reply()
-  }
-  const { peer, websock } = await startRooms(t, { joins: { appear } })
-  for (const meta of ['reading', 'editing']) await peer.ask({ event: 'appear', meta, ref: meta })
-  peer.send({ $leave: 'editing' })
+  const appear = procedure.join({
+    input: typed(), handler: (meta, call) => call.track('a', 'ann', meta)
+  })
+  const { peer, websock } = await startRooms(t, { procedures: { appear } })
+  for (const meta of ['reading', 'editing']) await peer.enter('appear', meta, meta)
+  peer.leave('editing')
   await peer.rest()
   t.strictSame(websock.presence('a').map(({ meta }) => meta), ['reading'])
 })
 
-void t.test('a leave discards the infos and presence diffs queued behind it', async (t) => {
-  const { opened, open: release } = gate()
-  const { peer, websock } = await startRooms(t, {
-    others: { block: () => opened }, handler: { handlePresence }
-  })
-  await open(peer, 'a')
+void t.test('a join gets infos and presence diffs until it is left', async (t) => {
+  const { peer, websock } = await startRooms(t, { onPresence })
+  await peer.enter('watch', 1, 'a')
+  await causeEvents(websock, 'a')
+  t.strictSame(await peer.rest(), ['to 1: {"text":"info"}', 'to 1: {"text":"presence"}'])
+  await peer.enter('watch', 2, 'b')
+  peer.leave(2)
   await peer.rest()
-  peer.send({ event: 'block' })
-  peer.send({ $leave: 'a' })
-  await until(() => websock.stats().routes['/']?.messagesReceived === 4)
-  await queueEvents(websock, 'a')
-  release()
+  await causeEvents(websock, 'b')
   t.strictSame(await peer.rest(), [])
 })
 
 void t.test('a failed join delivers nothing of its room', async (t) => {
   const { peer, websock } = await startRooms(t, {
-    async check (id, ws) {
-      ws.server.websock.broadcast(id, { text: 'plain' })
-      await ws.server.websock.broadcast(lines(id), { text: 'kept' })
-      await queueEvents(ws.server.websock, id)
-      throw statusError(403)
+    async check (id, { server }) {
+      server.websock.broadcast(id, { text: 'plain' })
+      await server.websock.broadcast(lines(id), { text: 'kept' })
+      await causeEvents(server.websock, id)
+      throw codedError(403)
     },
-    handler: { handlePresence }
+    onPresence
   })
   t.strictSame(await open(peer, 'a'), errorReply('a', 403))
   t.strictSame(await peer.rest(), [])
@@ -109,14 +100,14 @@ void t.test('a join with the ref of an earlier one replaces it', async (t) => {
   const { peer, websock } = await startRooms(t)
   await open(peer, 'a', 1)
   await open(peer, 'b', '1')
-  t.strictSame([countHeld(websock), websock.presence('a')], [[1, 1, 1], []])
+  t.strictSame([countHeld(websock), websock.presence('a')], [ONE_ROOM, []])
 })
 
 void t.test('joins without a ref do not replace each other', async (t) => {
   const { peer, websock } = await startRooms(t)
   await open(peer, 'a', null)
   await open(peer, 'b', null)
-  t.strictSame(countHeld(websock), [2, 2, 2])
+  t.strictSame(countHeld(websock), ONE_ROOM.map((count) => 2 * count))
 })
 
 void t.test('a disconnect ends every join', async (t) => {
@@ -128,31 +119,18 @@ void t.test('a disconnect ends every join', async (t) => {
   t.strictSame(countHeld(websock), [0, 0, 0])
 })
 
-void t.test('a join owns what a task subscribes to while its callback runs', async (t) => {
+void t.test("a leave does not stop the connection's tasks or reset its state", async (t) => {
   const { opened, open: release } = gate()
-  const { peer, websock } = await startRooms(t, {
-    handler: { init (_args, ws) { ws.run(() => opened.then(() => ws.subscribe('other'))) } },
-    check () {
-      release()
-      return turns()
+  const work = procedure.join({
+    handler (_input, { ws, setState }) {
+      ws.run(() => opened.then(() => ws.send({ text: 'from the task' })))
+      setState('joined')
     }
   })
-  t.equal((await open(peer, 'a')).topics.length, 3)
-  peer.send({ $leave: 'a' })
-  await peer.rest()
-  t.strictSame(countHeld(websock), [0, 0, 0])
-})
-
-void t.test("a leave does not stop the join's tasks or reset its state", async (t) => {
-  const { opened, open: release } = gate()
-  const work: Callback = (_message, _state, ws) => {
-    ws.run(() => opened.then(() => ws.send({ text: 'from the task' })))
-    return ws.reply(null, 'joined')
-  }
-  const { peer } = await startRooms(t, { joins: { work } })
-  await peer.ask({ event: 'work', ref: 1 })
-  peer.send({ $leave: 1 })
-  t.equal(await peer.state(), 'joined')
+  const { peer } = await startRooms(t, { procedures: { work }, schemas: { send: typed() } })
+  await peer.enter('work', 1)
+  peer.leave(1)
+  t.equal((await peer.ask('state')).result, 'joined')
   release()
   t.strictSame(await peer.next(), { text: 'from the task' })
 })
@@ -165,34 +143,36 @@ for (const [name, revoke] of [['plain', 'a'], ['kept', lines('a')]] as const) {
     for (const ref of [1, 2]) await open(peer, 'a', ref)
     await open(peer, 'b')
     websock.publish('b', { revoke })
-    t.strictSame(await peer.rest(), [{ $ended: 1, error: REVOKED }, { $ended: 2, error: REVOKED }])
-    t.strictSame(countHeld(websock), [1, 1, 1])
+    t.strictSame(await takeRest(peer), [1, 2].map(($ended) => ({ $ended, error: REVOKED })))
+    t.strictSame(countHeld(websock), ONE_ROOM)
   })
 }
 
-void t.test('a revocation discards the infos and presence diffs queued behind it', async (t) => {
-  const { peer, websock } = await startRooms(t, { handler: { handlePresence } })
+void t.test('a revoked join gets none of the infos and presence diffs that follow', async (t) => {
+  const { peer, websock } = await startRooms(t, { onPresence })
   await open(peer, 'a')
   await peer.rest()
   websock.publish('a', { revoke: 'a' })
-  await queueEvents(websock, 'a')
-  t.strictSame(await peer.rest(), [{ $ended: 'a', error: REVOKED }])
+  await causeEvents(websock, 'a')
+  t.strictSame(await takeRest(peer), [{ $ended: 'a', error: REVOKED }])
 })
 
-void t.test('a revocation published during the permission check ends the join', async (t) => {
+void t.test('a revocation published during the permission check fails the join', async (t) => {
   const { peer, websock } = await startRooms(t, {
-    check: (id, ws) => ws.server.websock.publish(id, { revoke: id })
+    async check (id, { server }) {
+      server.websock.publish(id, { revoke: id })
+      await turns()
+    }
   })
-  await open(peer, 'a')
-  t.strictSame(await peer.rest(), [{ $ended: 'a', error: REVOKED }])
-  t.strictSame(countHeld(websock), [0, 0, 0])
+  t.strictSame(await open(peer, 'a'), { $reply: 'a', error: REVOKED })
+  t.strictSame([await peer.rest(), countHeld(websock)], [[], [0, 0, 0]])
 })
 
-void t.test('a join revoked while its callback runs gets a 403, not its result', async (t) => {
+void t.test('a join revoked while its handler runs gets a 403, not its result', async (t) => {
   const { peer, websock, logs } = await startRooms(t, {
-    check (id, ws) {
-      ws.unsubscribe(id)
-      ws.subscribe('afterwards')
+    async check (id, call) {
+      call.ws.unsubscribe(id)
+      await call.subscribe('afterwards')
     }
   })
   t.strictSame(await open(peer, 'a'), { $reply: 'a', error: REVOKED })
@@ -205,26 +185,29 @@ const TOO_MANY = { statusCode: 409, code: 'FST_WEBSOCK_TOO_MANY_JOINS' }
 
 void t.test('joins count towards maxSubscriptions, even if they share a topic', async (t) => {
   const { peer } = await startRooms(t, { options: { maxSubscriptions: 2 } })
-  const watch = (ref: number): Promise<any> => peer.ask({ event: 'watch', id: 'a', ref })
+  const watch = (ref: number): Promise<any> => peer.enter('watch', ref, 'a')
   await watch(1)
   await watch(2)
   t.match((await watch(3)).error, TOO_MANY)
-  peer.send({ $leave: 1 })
+  peer.leave(1)
   t.equal((await watch(4)).error, undefined)
 })
 
 void t.test('a join whose subscriptions exceed maxSubscriptions gets a 409', async (t) => {
   const { peer, websock } = await startRooms(t, {
-    check: (_id, ws) => ws.subscribe('second'), options: { maxSubscriptions: 1 }
+    check: (_id, call) => call.subscribe('second'), options: { maxSubscriptions: 1 }
   })
   t.match((await open(peer, 'a')).error, TOO_MANY)
   t.strictSame(countHeld(websock), [0, 0, 0])
 })
 
 void t.test('the seventeenth join of one kept topic gets a 409', async (t) => {
-  const { peer } = await startRooms(t)
-  for (let ref = 0; ref < 16; ref++) await open(peer, 'a', ref)
-  t.match((await open(peer, 'a', 16)).error, TOO_MANY)
-  peer.send({ $leave: 5 })
-  t.match((await open(peer, 'a', 17)).topics[1], /\.5$/, 'a leave frees its copy number')
+  const log = procedure.join({
+    message: typed(), handler: (_input, call) => call.follow(lines('a'))
+  })
+  const { peer } = await startRooms(t, { procedures: { log } })
+  for (let ref = 0; ref < 16; ref++) await peer.enter('log', ref)
+  t.match((await peer.enter('log', 16)).error, TOO_MANY)
+  peer.leave(5)
+  t.match((await peer.enter('log', 17)).topics[0], /\.5$/, 'a leave frees its copy number')
 })

@@ -1,5 +1,6 @@
 import { topic, typed, type KeptTopic, type Websock } from '../../src/index.ts'
 import type { Teardown } from '../helpers/server.ts'
+import { turns } from '../helpers/until.ts'
 import { procedure, start, type Peer, type RouteSpec } from '../procedures/server.ts'
 
 export const lines = (id: string): KeptTopic<any> =>
@@ -8,6 +9,10 @@ export const lines = (id: string): KeptTopic<any> =>
 export interface RoomsSpec extends RouteSpec {
   /** Called by `open` after it has subscribed, like a permission check. */
   readonly check?: (id: string, call: any) => unknown
+  /** Called for each join when the presence of its room changes. */
+  readonly onPresence?: (diff: unknown, call: any) => unknown
+  /** The schema of the messages of `open`. */
+  readonly message?: object
   readonly procedures?: object
 }
 
@@ -20,11 +25,12 @@ export function startRooms (t: Teardown, spec: RoomsSpec = {}) {
     handleInfo (info: any) {
       if (info.revoke === undefined) call.send(info)
       else call.ws.unsubscribe(info.revoke)
-    }
+    },
+    handlePresence: (diff: unknown) => spec.onPresence?.(diff, call)
   })
   const open = procedure.join({
     input: typed(),
-    message: typed(),
+    message: spec.message ?? typed(),
     async handler (id, call) {
       await call.subscribe(id, listenerOf(call))
       call.track(id, 'ann')
@@ -45,6 +51,17 @@ export function open (peer: Peer, id: string, ref: unknown = id, since = ''): Pr
   return peer.next()
 }
 
+/** Like `peer.rest`, but resolves with the frames themselves. */
+export async function takeRest (peer: Peer): Promise<any[]> {
+  await turns()
+  peer.call('state', 'barrier')
+  const frames: unknown[] = []
+  for (let next = await peer.next(); next.$reply !== 'barrier'; next = await peer.next()) {
+    frames.push(next)
+  }
+  return frames
+}
+
 /** Returns the texts that a client would pass to the join with this reply. */
 export function textsFor ({ topics }: { topics: string[] }, frames: any[]): string[] {
   return frames.filter(({ $topic }) => topics.includes($topic)).map(({ $message }) => $message.text)
@@ -55,6 +72,9 @@ export function countHeld (websock: Websock): number[] {
   const { subscriptions, kept, presence } = websock.stats()
   return [subscriptions, kept.followers, presence.here]
 }
+
+/** What one `open` holds. It subscribes for broadcasts, for its listener, and for `endJoins`. */
+export const ONE_ROOM = [3, 1, 1]
 
 export const REVOKED = {
   statusCode: 403,

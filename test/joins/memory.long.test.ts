@@ -12,25 +12,14 @@ const CLIENTS = 300
 const JOINS_PER_CLIENT = 5
 const CLIENTS_PER_ROOM = 10
 
-type BuildJoin = (room: string) => object
-
 disableJit()
 
 /** Returns the heap per join of a plain topic, with what its connection and its room need. */
-async function measureJoins (t: Test, buildJoin: BuildJoin): Promise<number> {
+async function measureJoins (t: Test): Promise<number> {
   const watch = procedure.join({
     input: typed(), message: typed(), handler: (room, call) => call.subscribe(room)
   })
-  const event = {
-    watch ({ room }: { room: string }, _state: unknown, ws: any) {
-      ws.subscribe(room)
-      return ws.reply()
-    }
-  }
-  const { server, websock } = await start(t, { watch }, {
-    schemas: { receive: typed(), send: typed(), joins: { watch: typed() } },
-    handler: { on: { event } }
-  })
+  const { server, websock } = await start(t, { watch })
   const opened: WebSocket[] = []
   t.teardown(() => { for (const socket of opened) socket.terminate() })
   // Unlike the usual test client, a bare socket retains nothing of what it receives.
@@ -46,29 +35,25 @@ async function measureJoins (t: Test, buildJoin: BuildJoin): Promise<number> {
   let bytes = Infinity
   for (let round = 0; round < ROUNDS; round++) {
     const sockets = await connectAll()
-    const retained = await retainedBy(() => joinRooms(sockets, round, buildJoin))
+    const retained = await retainedBy(() => joinRooms(sockets, round))
     if (round >= WARM_UP_ROUNDS) bytes = Math.min(bytes, retained)
   }
   t.equal(websock.stats().subscriptions, ROUNDS * CLIENTS * JOINS_PER_CLIENT)
   return Math.round(bytes / CLIENTS / JOINS_PER_CLIENT)
 }
 
-async function joinRooms (sockets: WebSocket[], round: number, buildJoin: BuildJoin) {
+async function joinRooms (sockets: WebSocket[], round: number) {
   await Promise.all(sockets.map(async (socket, number) => {
     const group = Math.floor(number / CLIENTS_PER_ROOM)
     for (let ref = 0; ref < JOINS_PER_CLIENT; ref++) {
-      socket.send(JSON.stringify({ ...buildJoin(`${round} ${group} ${ref}`), ref: String(ref) }))
+      const input = `${round} ${group} ${ref}`
+      socket.send(JSON.stringify({ $call: 'watch', kind: 'join', input, ref: String(ref) }))
       await once(socket, 'message')
     }
   }))
 }
 
-void t.test('one of `joins` needs at most 700 bytes', async (t) => {
-  const bytes = await measureJoins(t, (room) => ({ event: 'watch', room }))
-  t.ok(bytes > 0 && bytes <= 700, `${bytes} bytes`)
-})
-
-void t.test('the join of a procedure needs at most 1,200 bytes', async (t) => {
-  const bytes = await measureJoins(t, (input) => ({ $call: 'watch', kind: 'join', input }))
+void t.test('a join needs at most 1,200 bytes', async (t) => {
+  const bytes = await measureJoins(t)
   t.ok(bytes > 0 && bytes <= 1_200, `${bytes} bytes`)
 })

@@ -2,13 +2,14 @@ import t from 'tap'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
-import { connectPeer, errorReply, statusError, strictKind } from '../requests/helpers.ts'
+import { codedError, errorReply } from '../procedures/failures.ts'
+import { connectPeer } from '../procedures/server.ts'
 import { lines, open, REVOKED, startRooms, textsFor, type RoomsSpec } from './helpers.ts'
 
 async function startTwoNodes (t: Teardown, first: RoomsSpec = {}, second: RoomsSpec = {}) {
   const network = new MemoryNetwork({ log: true })
-  const here = await startRooms(t, first, { websock: { engine: network.createEngine() } })
-  const there = await startRooms(t, second, { websock: { engine: network.createEngine() } })
+  const here = await startRooms(t, { ...first, websock: { engine: network.createEngine() } })
+  const there = await startRooms(t, { ...second, websock: { engine: network.createEngine() } })
   await Promise.all([here.websock.engineReady(), there.websock.engineReady()])
   return { here, there }
 }
@@ -30,17 +31,17 @@ void t.test('another node can revoke a join', async (t) => {
   t.strictSame(await here.peer.next(), { $ended: 'a', error: REVOKED })
 })
 
-void t.test("a failed join discards another node's queued publication", async (t) => {
+void t.test("a failed join discards another node's publication", async (t) => {
   const { opened, open: hasArrived } = gate()
   const { here, there } = await startTwoNodes(t, {
     async check () {
       await opened
       await turns()
-      throw statusError(403)
+      throw codedError(403)
     }
   })
-  here.peer.send({ event: 'open', id: 'a', ref: 1 })
-  await until(() => here.websock.stats().subscriptions === 1)
+  here.peer.join('open', 1, 'a')
+  await until(() => here.websock.stats().kept.followers === 1)
   here.websock.subscribe('a', { handleInfo: () => hasArrived() })
   await here.websock.subscriptionReady('a')
   there.websock.publish('a', { text: 'secret' })
@@ -48,11 +49,15 @@ void t.test("a failed join discards another node's queued publication", async (t
   t.strictSame(await here.peer.rest(), [])
 })
 
-void t.test('a rejoin resets if an older send schema had to skip a message', async (t) => {
-  const text = { text: { type: 'string' } }
-  const older = { anyOf: [strictKind('line', text), strictKind('typing')] }
-  const newer = { anyOf: [...older.anyOf, strictKind('poll', text)] }
-  const { here, there } = await startTwoNodes(t, { send: older }, { send: newer })
+void t.test('a rejoin resets if an older message schema had to skip a message', async (t) => {
+  const kind = (event: string): object => ({
+    type: 'object',
+    properties: { event: { const: event }, text: { type: 'string' } },
+    required: ['event']
+  })
+  const older = { anyOf: [kind('line'), kind('typing')] }
+  const newer = { anyOf: [...older.anyOf, kind('poll')] }
+  const { here, there } = await startTwoNodes(t, { message: older }, { message: newer })
   await open(here.peer, 'a')
   await there.websock.broadcast(lines('a'), { event: 'poll', text: 'new kind' })
   await there.websock.broadcast(lines('a'), { event: 'line', text: 'old kind' })

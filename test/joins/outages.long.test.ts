@@ -1,9 +1,10 @@
 import { createClient } from 'redis'
 import t from 'tap'
 import { WebSocket } from 'ws'
-import { connect, join } from '../../src/client/index.ts'
+import { connect, createApi, joinRoom } from '../../src/client/index.ts'
 import { natsEngine } from '../../src/engines/nats-engine.ts'
 import { redisEngine } from '../../src/engines/redis-engine.ts'
+import { typed } from '../../src/index.ts'
 import { replace } from '../client/simulation.ts'
 import { startNats, startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
@@ -13,9 +14,10 @@ import { startSentinels } from '../helpers/redis-cluster.ts'
 import { SENTINEL_CLIENTS } from '../helpers/redis-topologies.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { turns, until, watchProcess } from '../helpers/until.ts'
-import { connectPeer, statusError } from '../requests/helpers.ts'
+import { brief, connectPeer, procedure, statusError } from '../procedures/server.ts'
+import { APPENDERS } from './appenders.ts'
 import {
-  APPENDERS, countHeld, lines, open, startRooms, textsFor, type RoomsSpec
+  countHeld, lines, ONE_ROOM, open, startRooms, textsFor, type RoomsSpec
 } from './helpers.ts'
 
 const skip = skipWithout('redis-server')
@@ -26,7 +28,7 @@ async function startOnRedis (t: Teardown, spec: RoomsSpec) {
   const redis = await startRedis(t)
   const proxy = await startProxy(t, redis.port)
   const client = createClient({ url: `redis://127.0.0.1:${proxy.port}` }).on('error', () => {})
-  const rooms = await startRooms(t, spec, { websock: { engine: redisEngine(client) } })
+  const rooms = await startRooms(t, { ...spec, websock: { engine: redisEngine(client) } })
   await rooms.websock.engineReady()
   return {
     ...rooms,
@@ -41,16 +43,17 @@ async function startOnRedis (t: Teardown, spec: RoomsSpec) {
   }
 }
 
-void t.test('during an outage only the new join fails, with 503', { skip }, async (t) => {
+void t.test('a new join fails in an outage, and an old one ends after it', { skip }, async (t) => {
   const { peer, websock, logs, goDown, goUp } = await startOnRedis(t, {
     handler: { mapError: () => statusError(400) }
   })
-  const first = await open(peer, 'a')
+  await open(peer, 'a')
   await goDown()
   t.strictSame(await open(peer, 'b'), { $reply: 'b', error: UNAVAILABLE })
-  t.strictSame(countHeld(websock), [1, 1, 1])
+  t.strictSame(countHeld(websock), ONE_ROOM)
   await goUp()
-  const second = await open(peer, 'b')
+  t.strictSame(await peer.next(), { $ended: 'a', error: UNAVAILABLE })
+  const [first, second] = [await open(peer, 'a'), await open(peer, 'b')]
   for (const text of 'ab') await websock.broadcast(lines(text), { text })
   const messages = await peer.take(2)
   t.strictSame([textsFor(first, messages), textsFor(second, messages)], [['a'], ['b']])
@@ -58,66 +61,58 @@ void t.test('during an outage only the new join fails, with 503', { skip }, asyn
 })
 
 void t.test('a join that catches the outage still fails with 503', { skip }, async (t) => {
-  const { peer, goDown } = await startOnRedis(t, {
-    joins: {
-      async careful (_message, _state, ws) {
-        await ws.follow(lines('a')).catch(() => {})
-        return ws.reply(null, 'joined')
-      }
+  const careful = procedure.join({
+    message: typed(),
+    async handler (_input, call) {
+      await call.follow(lines('a')).catch(() => {})
+      call.setState('joined')
     }
   })
+  const { peer, goDown } = await startOnRedis(t, { procedures: { careful } })
   await goDown()
-  t.strictSame(await peer.ask({ event: 'careful', ref: 1 }), { $reply: 1, error: UNAVAILABLE })
-  t.equal(await peer.state(), null)
+  t.strictSame(await peer.enter('careful', 1), { $reply: 1, error: UNAVAILABLE })
+  t.strictSame(await peer.ask('state'), { $reply: 'state' })
 })
 
-void t.test('a join that awaits ws.subscriptionReady fails with 503', { skip }, async (t) => {
-  const { peer, websock, logs, goDown, goUp } = await startOnRedis(t, {
-    joins: {
-      async snapshot (_message, _state, ws) {
-        ws.subscribe('prices')
-        return ws.reply(await ws.subscriptionReady('prices'))
-      }
-    }
-  })
+void t.test('a join that awaits call.subscribe fails with 503', { skip }, async (t) => {
+  const { peer, websock, logs, goDown, goUp } = await startOnRedis(t, {})
   await goDown()
-  peer.send({ event: 'snapshot', ref: 1 })
+  peer.join('watch', 1, 'prices')
   await until(() => peer.client.received.length > 0)
   t.strictSame(await peer.next(), { $reply: 1, error: UNAVAILABLE })
   t.strictSame(countHeld(websock), [0, 0, 0])
   await goUp()
-  t.equal((await peer.ask({ event: 'snapshot', ref: 2 })).result, true)
+  t.equal(brief(await peer.enter('watch', 2, 'prices')), '2 ok')
   t.strictSame(logs.filter(({ msg }) => msg === 'a websocket callback failed'), [])
 })
 
-void t.test('an unconfirmed ws.append closes with 1013 and no reply', { skip }, async (t) => {
+void t.test('an unconfirmed append closes with 1013 and no reply', { skip }, async (t) => {
   const unhandled = watchProcess(t, 'unhandledRejection')
-  const { server, logs, goDown } = await startOnRedis(t, { requests: APPENDERS })
+  const { server, logs, goDown } = await startOnRedis(t, { procedures: APPENDERS })
   await goDown()
-  await Promise.all(Object.keys(APPENDERS).map(async (event) => {
+  await Promise.all(Object.keys(APPENDERS).map(async (path) => {
     const peer = await connectPeer(t, server)
-    for (const text of '12') peer.send({ event, text, ref: event + text })
-    t.strictSame(await peer.client.closed, { code: 1013, reason: 'broker away' }, event)
-    t.strictSame(peer.client.received, [], event)
+    for (const text of '12') peer.call(path, path + text, text)
+    t.strictSame(await peer.client.closed, { code: 1013, reason: 'broker away' }, path)
+    t.strictSame(peer.client.received, [], path)
   }))
   await turns()
   t.strictSame(unhandled, [])
   t.strictSame(logs.filter(({ msg }) => msg === 'a websocket callback failed'), [])
 })
 
-void t.test('ws.append outlasts a short outage', { skip }, async (t) => {
-  const { peer, goDown, goUp } = await startOnRedis(t, { requests: APPENDERS })
-  const joined = await open(peer, 'a')
+void t.test('an append outlasts a short outage', { skip }, async (t) => {
+  const { peer, goDown, goUp } = await startOnRedis(t, { procedures: APPENDERS })
   await goDown()
   // The outage is short by this clock, however long the engine takes to reconnect.
   const now = performance.now()
   replace(t, performance, 'now', () => now)
-  for (const text of '123') peer.send({ event: 'hasty', text, ref: text })
+  for (const text of '123') peer.call('hasty', text, text)
   await turns()
   await goUp()
-  const messages = await peer.take(6)
-  t.strictSame(messages.flatMap(({ $reply }) => $reply ?? []), [...'123'])
-  t.strictSame(textsFor(joined, messages), [...'123'])
+  t.strictSame((await peer.take(3)).map(brief), ['1 ok', '2 ok', '3 ok'])
+  const joined = await open(peer, 'a')
+  t.strictSame(textsFor(joined, await peer.take(3)), [...'123'])
 })
 
 void t.test('appends that cross a Sentinel failover arrive once and in order', {
@@ -125,17 +120,18 @@ void t.test('appends that cross a Sentinel failover arrive once and in order', {
 }, async (t) => {
   const sentinels = await startSentinels(t)
   const engine = redisEngine(SENTINEL_CLIENTS['ioredis 6 sentinel']!([sentinels.sentinel.port]))
-  const { server, websock } = await startRooms(t, { requests: APPENDERS }, { websock: { engine } })
+  const { server, websock } = await startRooms(t, { procedures: APPENDERS, websock: { engine } })
   await websock.engineReady()
-  const client = connect<any>(server.url('/'), { WebSocket, firstWaitMs: 20, maxWaitMs: 200 })
+  const client = connect(server.url('/'), { WebSocket, firstWaitMs: 20, maxWaitMs: 200 })
   t.teardown(() => client.close())
   let seen: string[] = []
-  join(client, { event: 'open', id: 'a' }, {
+  const api = createApi(client) as any
+  joinRoom<string, unknown, { text: string }>(api.open, 'a', {
     onJoin ({ recovered }) { if (!recovered) seen = [] },
     onMessage: ({ text }) => seen.push(text)
   })
   const say = (text: string): Promise<unknown> =>
-    client.request({ event: 'awaiting', text }, { retry: true, timeoutMs: 90_000 })
+    api.awaiting(text, { retry: true, timeoutMs: 90_000 })
   await say('1')
   const failover = sentinels.failOver()
   await until(() => !websock.ready())
@@ -145,19 +141,19 @@ void t.test('appends that cross a Sentinel failover arrive once and in order', {
   t.strictSame(seen.filter((text) => text !== '1'), ['2', '3'])
 })
 
-void t.test('on NATS, joins deliver live messages and ws.append throws', {
+void t.test('on NATS, joins deliver live messages and an append throws', {
   skip: skipWithout('nats-server')
 }, async (t) => {
   const nats = await startNats(t)
   const engine = natsEngine(await openNats(t, nats.port))
-  const { peer, websock, logs } = await startRooms(t, { requests: APPENDERS }, {
-    websock: { engine }
+  const { peer, websock, logs } = await startRooms(t, {
+    procedures: APPENDERS, websock: { engine }
   })
   await websock.engineReady()
   const joined = await open(peer, 'a')
   t.strictSame([joined.recovered, joined.position], [false, ''])
   await websock.broadcast(lines('a'), { text: 'live' })
   t.strictSame(textsFor(joined, [await peer.next()]), ['live'])
-  t.equal((await peer.ask({ event: 'hasty', text: 'hi', ref: 1 })).error.statusCode, 500)
+  t.equal((await peer.ask('hasty', 'hi')).error.statusCode, 500)
   t.equal(logs.at(-1)?.err?.code, 'FST_WEBSOCK_NO_HISTORY')
 })

@@ -31,9 +31,7 @@ class QueueingEngine {
 
 const JOINS: Readonly<Record<string, (room: string) => object>> = {
   'call.subscribe': (input) => ({ $call: 'watch', kind: 'join', input }),
-  'call.follow': (input) => ({ $call: 'log', kind: 'join', input }),
-  'ws.subscriptionReady': (room) => ({ event: 'watch', room }),
-  'ws.follow': (room) => ({ event: 'log', room })
+  'call.follow': (input) => ({ $call: 'log', kind: 'join', input })
 }
 
 /** Each client sends a join for a room of its own. `replies` collects the replies. */
@@ -46,11 +44,6 @@ async function startJoining (t: Test, clock: FrozenClock, join: (room: string) =
   const declare = (handler: (room: string, call: any) => unknown) =>
     procedure.join({ input: typed(), message: typed(), handler: counting(handler) })
   const event = {
-    watch: counting(async ({ room }, _state, ws) => {
-      ws.subscribe(room)
-      return ws.reply(await ws.subscriptionReady(room))
-    }),
-    log: counting(async ({ room }, _state, ws) => ws.reply(await ws.follow(lines(room)))),
     read: counting(async ({ room }, _state, ws) => {
       await ws.follow(lines(room))
       return ws.push({ event: 'following' })
@@ -62,7 +55,7 @@ async function startJoining (t: Test, clock: FrozenClock, join: (room: string) =
     log: declare((room, call) => call.follow(lines(room)))
   }, {
     websock: { engine: broker.engine },
-    schemas: { receive: typed(), send: typed(), joins: { watch: typed(), log: typed() } },
+    schemas: { receive: typed(), send: typed() },
     handler: { on: { event } }
   })
   await clock.runUntil(() => websock.ready())
@@ -118,7 +111,7 @@ for (const [method, join] of Object.entries(JOINS)) {
   })
 }
 
-test('outside a join, ws.follow gives up in time although the backlog moves', async (t, clock) => {
+test('ws.follow gives up in time although the backlog moves', async (t, clock) => {
   const followInMessage = (room: string): object => ({ event: 'read', room })
   const { broker, replies } = await startJoining(t, clock, followInMessage)
   while (broker.queue.length > 0) {

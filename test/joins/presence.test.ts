@@ -1,11 +1,12 @@
 import t from 'tap'
 import { WebSocket } from 'ws'
-import { Type } from '@fastify/type-provider-typebox'
-import { connect, join } from '../../src/client/index.ts'
-import type { Websock } from '../../src/index.ts'
+import { Type, type TypeBoxTypeProvider } from '@fastify/type-provider-typebox'
+import { connect, createApi, joinRoom } from '../../src/client/index.ts'
+import { createProcedure, type Websock } from '../../src/index.ts'
 import { startServer, type Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 
+const procedure = createProcedure<{ State: string, TypeProvider: TypeBoxTypeProvider }>()
 const Members = Type.Array(Type.String())
 
 function membersOf (websock: Websock, room: string): string[] {
@@ -13,43 +14,35 @@ function membersOf (websock: Websock, room: string): string[] {
 }
 
 /** The documented pattern: the reply has the member list, and `handlePresence` updates it. */
+const procedures = {
+  open: procedure.join({
+    input: Type.String(),
+    output: Members,
+    message: Members,
+    async handler (room, call) {
+      const { websock } = call.server
+      await call.subscribe(room, { handlePresence: () => call.send(membersOf(websock, room)) })
+      call.track(room, call.state)
+      return membersOf(websock, room)
+    }
+  })
+}
+
 async function startRooms (t: Teardown) {
   const server = await startServer(t, (app) => app.get('/:user', {
-    schema: {
-      params: Type.Object({ user: Type.String() }),
-      websocket: {
-        receive: Type.Object({ event: Type.Literal('open'), room: Type.String() }),
-        send: Type.Object({ members: Members }),
-        joins: { open: Members }
-      }
-    },
-    websocketHandler: {
-      init: ({ params }, ws) => ws.ok(params.user),
-      on: {
-        event: {
-          open ({ room }, user, ws) {
-            ws.subscribe(room)
-            ws.track(room, user)
-            return ws.reply(membersOf(app.websock, room))
-          }
-        }
-      },
-      handlePresence: ({ topic }, _user, ws) => ws.push({ members: membersOf(app.websock, topic) })
-    }
+    schema: { params: Type.Object({ user: Type.String() }) },
+    websocketHandler: { init: ({ params }, ws) => ws.ok(params.user), procedures }
   }))
   /** Connects a user, and returns a function that mounts a component for a room. */
   return (user: string) => {
-    const client = connect<{
-      send: { event: 'open', room: string }
-      receive: { members: string[] }
-      joins: { open: string[] }
-    }>(server.url(`/${user}`), { WebSocket })
+    const client = connect<{ procedures: typeof procedures }>(server.url(`/${user}`), { WebSocket })
     t.teardown(() => client.close())
+    const api = createApi(client)
     return (room: string) => {
       const lists: string[] = []
-      const { leave } = join(client, { event: 'open', room }, {
+      const { leave } = joinRoom(api.open, room, {
         onJoin: ({ result }) => lists.push(result.join()),
-        onMessage: ({ members }) => lists.push(members.join())
+        onMessage: (members) => lists.push(members.join())
       })
       return { lists, leave, shows: (list: string) => until(() => lists.at(-1) === list, list) }
     }
