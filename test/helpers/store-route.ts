@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { Type, type TypeBoxTypeProvider } from '@fastify/type-provider-typebox'
 import { createProcedure, withTypeProvider } from '../../src/index.ts'
 
@@ -32,7 +33,12 @@ const procedures = {
       return ['tea']
     }
   }),
-  quit: procedure.mutation({ handler (_input, { ws }) { ws?.close() } }),
+  quit: procedure.query({
+    async handler (_input, { ws, signal }) {
+      ws?.close()
+      if (!signal.aborted) await once(signal, 'abort')
+    }
+  }),
   watch: procedure.join({
     input: Aisle,
     output: Aisle,
@@ -47,7 +53,7 @@ const procedures = {
 
 /**
  * A route with procedures beside plain messages. The item `gold` is sold out, `bomb` makes the
- * handler throw, and the aisle `staff` is forbidden.
+ * handler throw, the aisle `staff` is forbidden, and `quit` closes the connection without a reply.
  */
 export const storeRoute = defineWebsocketRoute({
   schema: {

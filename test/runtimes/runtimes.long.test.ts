@@ -39,10 +39,10 @@ for (const [runtime, args] of Object.entries(RUNTIMES)) {
     await checkSqliteFaults(t, runtime, args)
 
     let position = ''
-    await t.test('deduplicates a retried request', async (t) => {
+    await t.test('deduplicates a retried call', async (t) => {
       const client = await connect(t, server.url('/room'))
       t.strictSame(await client.nextJson(), { event: 'joined', recovered: false })
-      for (const text of ['one', 'one', 'two']) client.send({ event: 'say', text, ref: text })
+      for (const input of ['one', 'one', 'two']) client.send({ $call: 'say', input, ref: input })
       const messages: any[] = []
       while (messages.length < 5) messages.push(await client.nextJson())
       const replies = messages.filter((message) => '$reply' in message)
@@ -120,10 +120,10 @@ async function checkMessages (t: Test, server: Server): Promise<void> {
     t.ok(client.response.socket.bytesRead < text.length / 10)
   })
 
-  await t.test('answers an invalid request with a 400 reply', async (t) => {
+  await t.test('answers an invalid call with a 400 reply', async (t) => {
     const client = await connect(t, server.url('/room'))
     await client.next()
-    const reply = await client.askJson({ event: 'say', text: 'far too long', ref: 'a' })
+    const reply = await client.askJson({ $call: 'say', input: 'far too long', ref: 'a' })
     t.match(reply, { $reply: 'a', error: { statusCode: 400 } })
   })
 }

@@ -3,7 +3,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import process from 'node:process'
 import Fastify from 'fastify'
-import websock, { topic } from 'fastify-websock'
+import websock, { createProcedure, topic } from 'fastify-websock'
 import { localEngine } from 'fastify-websock/local'
 import { Type } from 'typebox'
 
@@ -35,17 +35,19 @@ app.get('/private', {
 })
 
 const room = topic('room', { keep: { messages: 100, ms: 60_000 } })
-const Say = Type.Object({ event: Type.Literal('say'), text: Type.String({ maxLength: 10 }) })
+const say = createProcedure().mutation({
+  input: Type.String({ maxLength: 10 }),
+  output: Type.String(),
+  handler: (text, call) => call.append(room, { event: 'said', text }, { id: call.ref })
+})
 app.get('/room', {
   schema: {
     querystring: Type.Object({ since: Type.Optional(Type.String()) }),
     websocket: {
-      receive: Say,
       send: Type.Union([
         Type.Object({ event: Type.Literal('joined'), recovered: Type.Boolean() }),
         Type.Object({ event: Type.Literal('said'), text: Type.String() })
-      ]),
-      replies: { say: Type.String() }
+      ])
     }
   },
   websocketHandler: {
@@ -53,13 +55,7 @@ app.get('/room', {
       const { recovered } = await ws.follow(room, query.since)
       return ws.push({ event: 'joined', recovered })
     },
-    on: {
-      event: {
-        async say ({ text, ref }, _state, ws) {
-          return ws.reply(await ws.append(room, { event: 'said', text }, { id: ref }))
-        }
-      }
-    }
+    procedures: { say }
   }
 })
 

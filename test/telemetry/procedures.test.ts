@@ -8,8 +8,7 @@ import {
 } from '../../src/index.ts'
 import { websockMetrics } from '../../src/metrics/index.ts'
 import { connect } from '../helpers/client.ts'
-import { startServer } from '../helpers/server.ts'
-import { storeRoute } from '../helpers/store-route.ts'
+import { echo, startServer } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 
 const procedure = createProcedure()
@@ -47,7 +46,7 @@ async function start (t: Test, procedures: object = PROCEDURES, websocketOptions
     await app.register(websockMetrics, { registry })
     const websocketHandler = { procedures, guard () {} }
     app.get('/api', { websocketOptions, websocketHandler } as never)
-    app.get('/store', storeRoute)
+    app.get('/plain', { websocketHandler: { handleIn () { throw new Error('boom') } } })
   }, { level: 'silent' })
   const client = await connect(t, url('/api'))
   const stats = (route = '/api') => app.websock.stats().routes[route]!
@@ -128,7 +127,7 @@ void t.test('exposes metrics by procedure, and no path that a client invents', a
     `websocket_procedure_seconds_total${tail} 0`,
     'websocket_requests_total{route="/api",kind="(unknown)",status="400"} 1'
   ]) t.ok(text.split('\n').includes(line), line)
-  t.notMatch(text, /invented|procedure_\w+\{route="\/store"/)
+  t.notMatch(text, /invented|procedure_\w+\{route="\/plain"/)
 })
 
 void t.test('only the calls of procedures have fields about procedures', async (t) => {
@@ -136,12 +135,14 @@ void t.test('only the calls of procedures have fields about procedures', async (
   const failures = collect<CallbackFailedMessage>(t, 'callback:failed')
   const { client, stats, url } = await start(t)
   await client.askJson({ $call: 'cards.get', ref: 1, input: 5 })
-  const shopper = await connect(t, url('/store'))
-  await shopper.askJson({ event: 'buy', item: 'bomb', ref: 1 })
+  await client.askJson({ $call: 'invented', ref: 2 })
+  const plain = await connect(t, url('/plain'))
+  plain.send('boom')
+  await plain.closed
   t.has(starts[0], { kind: 'cards.get', isJoin: false, procedureKind: 'query' })
   t.strictSame(Object.keys(starts[1]!), ['id', 'route', 'server', 'kind', 'isJoin'])
   t.strictSame(Object.keys(failures[0]!), ['id', 'route', 'server', 'callback', 'error'])
-  t.notOk('procedures' in stats('/store'))
+  t.notOk('procedures' in stats('/plain'))
 })
 
 void t.test('a store bound to procedure:run is active in a call that had to wait', async (t) => {
@@ -171,7 +172,7 @@ void t.test('an app without procedures can use the names of their metrics', asyn
   const own = new Counter({ name, help: 'Its own', registers: [registry] })
   await startServer(t, async (app) => {
     await app.register(websockMetrics, { registry })
-    app.get('/store', storeRoute)
+    app.get('/plain', { websocketHandler: echo })
   })
   t.equal(registry.getSingleMetric(name), own)
   t.notMatch(await registry.metrics(), /websocket_procedure_failures_total/)

@@ -3,28 +3,27 @@ import { Registry } from 'prom-client'
 import t, { type Test } from 'tap'
 import type { RequestEndMessage, RequestStartMessage } from '../../src/index.ts'
 import { websockMetrics } from '../../src/metrics/index.ts'
-import { connect } from '../../src/testing/index.ts'
+import { connect } from '../helpers/client.ts'
 import { startServer } from '../helpers/server.ts'
 import { storeRoute } from '../helpers/store-route.ts'
 import { until } from '../helpers/until.ts'
+import { Peer } from '../procedures/server.ts'
 
-const NONE_ENDED = { left: 0, revoked: 0, closed: 0 }
+const NONE_ENDED = { left: 0, revoked: 0, closed: 0, completed: 0 }
 
 async function start (t: Test) {
   const registry = new Registry()
-  const { app } = await startServer(t, async (app) => {
+  const { app, url } = await startServer(t, async (app) => {
     await app.register(websockMetrics, { registry })
     app.get('/store', storeRoute)
     app.get('/plain', { websocketHandler: {} })
   }, { level: 'silent' })
-  const client = await connect(app, '/store', { timeoutMs: 20_000 })
+  const peer = new Peer(await connect(t, url('/store')))
   const stats = (route = '/store') => app.websock.stats().routes[route]!
   return {
-    client,
+    peer,
     registry,
     stats,
-    /** Resolves with the result or the error. */
-    attempt: (message: object) => client.request(message).catch((error: unknown) => error),
     untilGone: () => until(() => Object.keys(stats().closed).length > 0, 'not closed')
   }
 }
@@ -37,77 +36,76 @@ function collect<Message> (t: Test, name: string): Message[] {
   return messages
 }
 
-void t.test('lists the declared kinds before the first request', async (t) => {
+void t.test('lists the procedures before the first call', async (t) => {
   const { stats } = await start(t)
   const zero = { 200: 0 }
   t.strictSame(stats().requests, { buy: zero, report: zero, quit: zero, watch: zero })
   t.strictSame(stats().joins, { watch: { active: 0, ended: NONE_ENDED } })
 })
 
-void t.test('a route without replies has no request or join counters', async (t) => {
+void t.test('a route without procedures has no request or join counters', async (t) => {
   const { stats } = await start(t)
   t.strictSame(['requests' in stats('/plain'), 'joins' in stats('/plain')], [false, false])
 })
 
-void t.test('counts requests by kind and status', async (t) => {
-  const { attempt, stats } = await start(t)
+void t.test('counts calls by path and status', async (t) => {
+  const { peer, stats } = await start(t)
   for (const item of ['tea', 'tea', 'gold', 'bomb', 'far too long a name']) {
-    await attempt({ event: 'buy', item })
+    await peer.ask('buy', { item })
   }
-  await attempt({ event: 'report' })
-  await attempt({ event: 'report', fails: true })
+  await peer.ask('report', {})
+  await peer.ask('report', { fails: true })
   t.strictSame(stats().requests?.['buy'], { 200: 2, 400: 1, 409: 1, 500: 1 })
   t.strictSame(stats().requests?.['report'], { 200: 1, 500: 1 })
 })
 
-void t.test('kinds that a client invents share one key', async (t) => {
-  const { attempt, stats } = await start(t)
-  await attempt({ event: 'invented' })
-  await attempt({ event: '__proto__' })
+void t.test('paths that a client invents share one key', async (t) => {
+  const { peer, stats } = await start(t)
+  await peer.ask('invented')
+  await peer.ask('__proto__')
   t.strictSame(Object.keys(stats().requests!), ['buy', 'report', 'quit', 'watch', '(unknown)'])
   t.strictSame(stats().requests?.['(unknown)'], { 400: 2 })
 })
 
-void t.test('counts a request as unanswered when the connection closes first', async (t) => {
-  const { attempt, stats, untilGone } = await start(t)
-  await attempt({ event: 'quit' })
+void t.test('counts a call as unanswered when the connection closes first', async (t) => {
+  const { peer, stats, untilGone } = await start(t)
+  peer.call('quit', 'quit')
   await untilGone()
   t.strictSame(stats().requests?.['quit'], { 200: 0, unanswered: 1 })
 })
 
 void t.test('counts a join as active until it is left, revoked or closed', async (t) => {
-  const { client, stats, untilGone } = await start(t)
-  const left = await client.join({ event: 'watch', aisle: 'a' })
-  const revoked = await client.join({ event: 'watch', aisle: 'b' })
-  await client.join({ event: 'watch', aisle: 'c' })
+  const { peer, stats, untilGone } = await start(t)
+  for (const aisle of 'abc') await peer.enter('watch', aisle, { aisle })
   t.strictSame(stats().joins?.['watch'], { active: 3, ended: NONE_ENDED })
-  await left.leave()
-  client.send({ event: 'evict', aisle: 'b' })
-  await revoked.revoked()
-  t.strictSame(stats().joins?.['watch'], { active: 1, ended: { left: 1, revoked: 1, closed: 0 } })
-  await client.close()
+  peer.leave('a')
+  peer.send({ event: 'evict', aisle: 'b' })
+  t.equal((await peer.next()).$ended, 'b')
+  const ended = { ...NONE_ENDED, left: 1, revoked: 1 }
+  t.strictSame(stats().joins?.['watch'], { active: 1, ended })
+  peer.client.close()
   await untilGone()
-  t.strictSame(stats().joins?.['watch'], { active: 0, ended: { left: 1, revoked: 1, closed: 1 } })
+  t.strictSame(stats().joins?.['watch'], { active: 0, ended: { ...ended, closed: 1 } })
 })
 
-void t.test('a rejected join is a failed request, and never active', async (t) => {
-  const { attempt, stats } = await start(t)
-  await attempt({ event: 'watch', aisle: 'staff' })
+void t.test('a rejected join is a failed call, and never active', async (t) => {
+  const { peer, stats } = await start(t)
+  await peer.enter('watch', 1, { aisle: 'staff' })
   t.strictSame(stats().requests?.['watch'], { 200: 0, 403: 1 })
   t.strictSame(stats().joins?.['watch'], { active: 0, ended: NONE_ENDED })
 })
 
 void t.test('a join that replaces one with the same ref counts that one as left', async (t) => {
-  const { client, stats } = await start(t)
-  await client.join({ event: 'watch', aisle: 'a', ref: 1 })
-  await client.join({ event: 'watch', aisle: 'b', ref: 1 })
+  const { peer, stats } = await start(t)
+  await peer.enter('watch', 1, { aisle: 'a' })
+  await peer.enter('watch', 1, { aisle: 'b' })
   t.strictSame(stats().joins?.['watch'], { active: 1, ended: { ...NONE_ENDED, left: 1 } })
 })
 
-void t.test('exposes requests and joins as metrics', async (t) => {
-  const { attempt, registry } = await start(t)
-  await attempt({ event: 'buy', item: 'gold' })
-  await attempt({ event: 'watch', aisle: 'secret' })
+void t.test('exposes calls and joins as metrics', async (t) => {
+  const { peer, registry } = await start(t)
+  await peer.ask('buy', { item: 'gold' })
+  await peer.enter('watch', 1, { aisle: 'secret' })
   const text = await registry.metrics()
   for (const line of [
     'websocket_requests_total{route="/store",kind="buy",status="409"} 1',
@@ -121,10 +119,10 @@ void t.test('exposes requests and joins as metrics', async (t) => {
 void t.test('publishes one end for each start, with the original error', async (t) => {
   const starts = collect<RequestStartMessage>(t, 'request:start')
   const ends = collect<RequestEndMessage>(t, 'request:end')
-  const { attempt, untilGone } = await start(t)
-  await attempt({ event: 'watch', aisle: 'a' })
-  await attempt({ event: 'report', fails: true })
-  await attempt({ event: 'quit' })
+  const { peer, untilGone } = await start(t)
+  await peer.enter('watch', 1, { aisle: 'a' })
+  await peer.ask('report', { fails: true })
+  peer.call('quit', 'quit')
   await untilGone()
   t.strictSame(starts.map(({ route, kind, isJoin }) => [route, kind, isJoin]), [
     ['/store', 'watch', true], ['/store', 'report', false], ['/store', 'quit', false]
