@@ -3,7 +3,9 @@ import { typed, type Websock } from '../../src/index.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 import { codedError, errorReply, type Callback } from '../procedures/failures.ts'
 import { procedure } from '../procedures/server.ts'
-import { countHeld, lines, ONE_ROOM, open, REVOKED, startRooms, takeRest, textsFor } from './helpers.ts'
+import {
+  countHeld, lines, ONE_ROOM, open, REVOKED, startRooms, takeRest, textsFor
+} from './helpers.ts'
 
 const onPresence: Callback = (_diff, call) => call.send({ text: 'presence' })
 

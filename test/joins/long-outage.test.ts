@@ -1,6 +1,7 @@
 import type { Test } from 'tap'
 import { typed } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
+import { turns, watchProcess } from '../helpers/until.ts'
 import { procedure, start } from '../procedures/server.ts'
 import { test, type FrozenClock } from '../pubsub/frozen-clock.ts'
 import { lines } from './helpers.ts'
@@ -15,7 +16,15 @@ const PROCEDURES = {
       return ws.subscriptionReady('a')
     }
   }),
-  followWs: procedure.mutation({ async handler (_input, { ws }) { await ws.follow(lines('a')) } })
+  followWs: procedure.mutation({ async handler (_input, { ws }) { await ws.follow(lines('a')) } }),
+  appendInTask: procedure.mutation({
+    handler (_input, { ws }) {
+      ws.run(async () => {
+        await turns()
+        void ws.append(lines('a'), { text: 'hi' }, { id: '1' })
+      })
+    }
+  })
 }
 
 async function startInOutage (t: Test, clock: FrozenClock, outageMs: number) {
@@ -63,4 +72,12 @@ test('ws.follow waits 2 s in a long outage', async (t, clock) => {
   network.goUp()
   await clock.runUntilSettled(reply)
   t.strictSame(await reply, { $reply: 'followWs' })
+})
+
+test('an unconfirmed ws.append that a task does not await closes with 1013', async (t, clock) => {
+  const unhandled = watchProcess(t, 'unhandledRejection')
+  const { peer } = await startInOutage(t, clock, 1_000)
+  await peer.ask('appendInTask')
+  await clock.runUntilSettled(peer.client.closed)
+  t.strictSame([await peer.client.closed, unhandled], [{ code: 1013, reason: 'broker away' }, []])
 })

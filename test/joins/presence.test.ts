@@ -2,11 +2,12 @@ import t from 'tap'
 import { WebSocket } from 'ws'
 import { Type, type TypeBoxTypeProvider } from '@fastify/type-provider-typebox'
 import { connect, createApi, joinRoom } from '../../src/client/index.ts'
-import { createProcedure, type Websock } from '../../src/index.ts'
+import { createProcedure, withTypeProvider, type ContractOf, type Websock } from '../../src/index.ts'
 import { startServer, type Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 
 const procedure = createProcedure<{ State: string, TypeProvider: TypeBoxTypeProvider }>()
+const { defineWebsocketRoute } = withTypeProvider<TypeBoxTypeProvider>()
 const Members = Type.Array(Type.String())
 
 function membersOf (websock: Websock, room: string): string[] {
@@ -28,14 +29,16 @@ const procedures = {
   })
 }
 
+const route = defineWebsocketRoute({
+  schema: { params: Type.Object({ user: Type.String() }) },
+  websocketHandler: { init: ({ params }, ws) => ws.ok(params.user), procedures }
+})
+
 async function startRooms (t: Teardown) {
-  const server = await startServer(t, (app) => app.get('/:user', {
-    schema: { params: Type.Object({ user: Type.String() }) },
-    websocketHandler: { init: ({ params }, ws) => ws.ok(params.user), procedures }
-  }))
+  const server = await startServer(t, (app) => app.get('/:user', route))
   /** Connects a user, and returns a function that mounts a component for a room. */
   return (user: string) => {
-    const client = connect<{ procedures: typeof procedures }>(server.url(`/${user}`), { WebSocket })
+    const client = connect<ContractOf<typeof route>>(server.url(`/${user}`), { WebSocket })
     t.teardown(() => client.close())
     const api = createApi(client)
     return (room: string) => {

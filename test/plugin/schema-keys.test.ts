@@ -3,7 +3,7 @@ import { typed } from '../../src/index.ts'
 import { startUntyped } from '../helpers/server.ts'
 
 for (const key of ['replies', 'joins', 'recieve']) {
-  void t.test(`a route with the unknown key schema.websocket.${key} fails at startup`, async (t) => {
+  void t.test(`the unknown key schema.websocket.${key} fails at startup`, async (t) => {
     const starting = startUntyped(t, {
       schema: { websocket: { receive: typed(), send: typed(), [key]: { open: typed() } } },
       websocketHandler: { on: { event: { open () {} } } }
