@@ -2,7 +2,9 @@ import t from 'tap'
 import { WebSocket } from 'ws'
 import { Type, type TypeBoxTypeProvider } from '@fastify/type-provider-typebox'
 import { connect, createApi, joinRoom } from '../../src/client/index.ts'
-import { createProcedure, withTypeProvider, type ContractOf, type Websock } from '../../src/index.ts'
+import {
+  createProcedure, withTypeProvider, type ContractOf, type Websock
+} from '../../src/index.ts'
 import { startServer, type Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 
