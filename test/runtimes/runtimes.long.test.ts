@@ -182,7 +182,7 @@ async function checkSqliteFaults (t: Test, runtime: string, args: string[]): Pro
     t.strictSame({ isStored, errors }, { isStored: true, errors: [] })
   })
 
-  await t.test('keeps the history file open if rebuilding it fills the disk', async (t) => {
+  await t.test('keeps the history file open if a checkpoint fills the disk', async (t) => {
     t.strictSame(await runWithFault(t, 'full'), {
       isStored: true, errors: ['database or disk is full'], reopened: 0
     })

@@ -43,11 +43,8 @@ const FAULTS = {
     }
   },
 
-  // The engine rebuilds a file without its application id. A tiny database supplies the error.
+  // The first checkpoint of the WAL fails. A tiny database supplies the driver's own error.
   full () {
-    const database = new Driver(path)
-    database.exec('PRAGMA application_id = 0')
-    database.close()
     const tiny = new Driver(':memory:')
     tiny.exec('PRAGMA max_page_count = 1')
     let hasFailed = false
@@ -57,8 +54,8 @@ const FAULTS = {
         if (hasFailed) reopened++
       }
 
-      exec (sql) {
-        if (!sql.startsWith('VACUUM')) return super.exec(sql)
+      prepare (sql) {
+        if (hasFailed || !sql.includes('wal_checkpoint')) return super.prepare(sql)
         hasFailed = true
         return tiny.exec('CREATE TABLE filler (a)')
       }
