@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import t from 'tap'
-import { postgresEngine } from '../../src/engines/postgres-engine.ts'
+import { postgresEngine, postgresSchema } from '../../src/engines/postgres-engine.ts'
 import { topic } from '../../src/index.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { createPool, startPostgres, type PostgresServer } from '../helpers/postgres.ts'
@@ -56,6 +56,30 @@ void t.test('opens the PostgreSQL schema of 0.5.0', { skip }, async (t) => {
     for (const event of [...PENDING, 'encoded by 0.5.0']) t.hasStrict(await next(client), { event })
   })
 })
+
+for (const isMigrated of [false, true]) {
+  const functions = isMigrated ? 'the migrated functions' : 'the functions of revision 1'
+  void t.test(`a role that may not upgrade uses ${functions}`, { skip }, async (t) => {
+    const postgres = await startPostgres(t)
+    await restore(postgres)
+    await postgres.query(`
+      CREATE ROLE app_engine LOGIN;
+      GRANT USAGE ON SCHEMA websock TO app_engine;
+      GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA websock TO app_engine;
+      GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA websock TO app_engine`)
+    if (isMigrated) await postgres.query(postgresSchema())
+    const pool = createPool(t, postgres.port, { user: 'app_engine' })
+    const server = await startFollowing(t, postgresEngine(pool), [orders])
+
+    const client = await follow(t, server, 0, stored.positions.at(-1))
+    t.match(await next(client), { recovered: true })
+    for (const event of PENDING) t.hasStrict(await next(client), { event })
+    const position = await server.app.websock.broadcast(orders, { event: 'new' })
+    t.strictSame(await next(client), { event: 'new', position })
+    const warnings = server.logs.map((entry) => JSON.stringify(entry).includes('are outdated'))
+    t.strictSame(warnings, isMigrated ? [] : [true])
+  })
+}
 
 /** Loads the dump, and shifts all times in it by its age, so that nothing has expired. */
 async function restore (postgres: PostgresServer): Promise<void> {
