@@ -102,6 +102,23 @@ void t.test('a result that only the validator accepts fails the call with 500', 
   t.match(logs, [{ procedure: 'me', err: { code: 'FST_WEBSOCK_UNSENDABLE' } }])
 })
 
+const FAILING_FIELDS = {
+  'a transform that throws': z.string().transform(() => { throw new Error('a bug') }),
+  'an async refinement': z.string().refine(async () => false)
+}
+
+for (const [title, name] of Object.entries(FAILING_FIELDS)) {
+  void t.test(`${title} fails the call although the validator returns true`, async (t) => {
+    const { connectPeer, logs } = await serve(t, viaJsonSchema, {
+      me: procedure.query({ output: z.object({ name }), handler: () => USER })
+    })
+    const peer = await connectPeer()
+    t.equal(brief(await peer.ask('me')), 'me 500')
+    t.notMatch(peer.client.received.join(), /secret/)
+    t.match(logs, [{ procedure: 'me', err: { code: 'FST_WEBSOCK_UNSENDABLE' } }])
+  })
+}
+
 class Account {
   name = 'Ada'
   card = '4111 1111'
