@@ -119,3 +119,20 @@ void t.test('a guard that rejects a call with a stop drops the held broadcasts',
   t.equal((await peer.client.closed).code, 4403)
   t.strictSame(peer.client.received, [])
 })
+
+void t.test('a stop keeps its code although the held broadcasts have overflowed', async (t) => {
+  const { url } = await startUntyped(t, {
+    schema,
+    websocketOptions: { maxBufferedBytes: 64 },
+    websocketHandler: {
+      async handleIn (_message, _state, ws) {
+        await subscribeAndCheck(ws)
+        ws.server.websock.broadcast('room', 'above the limit')
+        return ws.stop('normal', [4403, 'not a member'])
+      }
+    }
+  })
+  const client = await connectAndSend(t, url('/'), {})
+  t.equal((await client.closed).code, 4403)
+  t.strictSame(client.received, [])
+})

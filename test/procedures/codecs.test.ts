@@ -1,6 +1,7 @@
 import { decode, encode } from '@msgpack/msgpack'
 import t from 'tap'
-import type { BinaryCodec } from '../../src/index.ts'
+import { topic, typed, type BinaryCodec } from '../../src/index.ts'
+import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { brief, procedure, start, statusError } from './server.ts'
 
@@ -55,4 +56,17 @@ void t.test('closes with 1011 if the codec cannot encode even an error', async (
   const { peer } = await start(t, {}, { options: { codec } })
   peer.call('state', 1)
   t.equal((await peer.client.closed).code, 1011)
+})
+
+void t.test('MessagePack: ws.follow adds no position on an engine without history', async (t) => {
+  const news = topic<{ Message: object }>('news', { keep: { messages: 10, ms: 60_000 } })
+  const follow = procedure.mutation({ async handler (_input, { ws }) { await ws.follow(news) } })
+  const { peer, websock } = await start(t, { follow }, {
+    websock: { engine: new MemoryNetwork().createEngine() },
+    options: { codec: messagePack },
+    schemas: { send: typed() }
+  })
+  await peer.client.ask(encode({ $call: 'follow', ref: 1 }))
+  await websock.broadcast(news, { text: 'hi' })
+  t.strictSame(decode(await peer.client.next() as Buffer), { text: 'hi' })
 })

@@ -154,6 +154,15 @@ void t.test('the handler of a mutation can await ws.ask', async (t) => {
   t.strictSame(await peer.next(), { $reply: 'buy', result: { yes: true } })
 })
 
+void t.test('a disconnect during the ws.ask of a mutation is no failure', async (t) => {
+  const buy = procedure.mutation({ handler: (_input, { ws }) => ws.ask({ event: 'sure' }) })
+  const { peer, logs, websock } = await start(t, { buy }, { schemas: { send: typed() } })
+  t.equal((await peer.ask('buy')).event, 'sure')
+  peer.client.socket.close()
+  await until(() => websock.stats().routes['/']?.requests?.['buy']?.['unanswered'] === 1)
+  t.strictSame(logs, [])
+})
+
 void t.test("with slowPeer 'drop', a slow reader loses replies and stays connected", async (t) => {
   const load = procedure.mutation({ input: typed(), handler: (bytes) => 'x'.repeat(bytes) })
   const { peer, websock } = await start(t, { load }, { options: { slowPeer: 'drop' } })

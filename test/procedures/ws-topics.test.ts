@@ -110,3 +110,34 @@ void t.test('ws.subscribe above maxSubscriptions throws, counting the joins too'
   t.strictSame(await peer.rest(), ['1 ok', '2 500'])
   t.strictSame(logs.map(({ err }) => err?.code), ['FST_WEBSOCK_LIMIT_REACHED'])
 })
+
+void t.test('ws gives up what it holds, and nothing if it holds nothing', async (t) => {
+  const leave = procedure.mutation({
+    handler (_input, { ws }) {
+      ws.unsubscribe('room')
+      ws.untrack('room', 'ann')
+      ws.unsubscribe(history)
+    }
+  })
+  const enter = procedure.mutation({ handler: (_input, { ws }) => gainAccess(ws) })
+  const { peer, websock } = await startRoom(t, { enter, leave })
+  peer.call('leave', 1)
+  peer.call('enter', 2)
+  t.strictSame([await peer.rest(), accessOf(websock)], [['1 ok', '2 ok'], [1, 1, ['active']]])
+  peer.call('leave', 3)
+  t.strictSame([await peer.rest(), accessOf(websock)], [['3 ok'], [0, 0, []]])
+})
+
+void t.test('ws subscribes to nothing once its connection is closing', async (t) => {
+  const enter = procedure.mutation({
+    handler (_input, { ws, server }) {
+      ws.close()
+      ws.subscribe('room')
+      t.equal(server.websock.stats().subscriptions, 0)
+    }
+  })
+  t.plan(2)
+  const { peer } = await startRoom(t, { enter })
+  peer.call('enter', 1)
+  t.equal((await peer.client.closed).code, 1000)
+})
