@@ -74,7 +74,7 @@ export const METRICS: readonly Metric[] = [
   callbackMetric('callbacks_total', 'Callback calls', ({ calls }) => calls),
   callbackMetric('callback_seconds_total', 'Time spent in callbacks', ({ ms }) => ms / 1000),
   callbackMetric('callback_failures_total', 'Callback failures', ({ failures }) => failures),
-  metric('requests_total', 'Finished requests and joins, by kind and status of the reply',
+  metric('requests_total', 'Finished calls, by procedure (kind) and status of the reply',
     ['route', 'kind', 'status'],
     ({ routes }) => entriesOf(routes).flatMap(([route, { requests = {} }]) =>
       entriesOf(requests).flatMap(([kind, statuses]) => samplesOf(statuses, route, kind)))),
