@@ -18,8 +18,8 @@ type Counts = Readonly<Record<string, number>>
 
 /*
  * Every metric, named by the conventions of Prometheus: `_total` for counters, base units. Label
- * values are bounded: declared routes, close codes, error codes, names of callbacks, the
- * request kinds of the schema, and the paths of procedures.
+ * values are bounded: declared routes, close codes, error codes, names of callbacks, and the paths
+ * of procedures.
  * test/docs/reference.test.ts checks that the documentation lists each of them.
  */
 export const METRICS: readonly Metric[] = [

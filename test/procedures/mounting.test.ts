@@ -37,10 +37,11 @@ void t.test('a `procedures` getter that throws stops the start', async (t) => {
   })
 })
 
-void t.test('a route whose `procedures` is empty passes a call to handleIn', async (t) => {
+void t.test('a route whose `procedures` is empty answers a call with 400', async (t) => {
   const { url } = await startServer(t, (app) => app.get('/', {
     websocketHandler: { procedures: {}, handleIn: (message, _state, ws) => ws.push(message) }
   }))
-  const call = '{"$call":"add","ref":1}'
-  t.equal(await ask(t, url('/'), call), call)
+  const reply = await ask(t, url('/'), '{"$call":"add","ref":1}')
+  t.match(JSON.parse(String(reply)), { $reply: 1, error: { statusCode: 400 } })
+  t.equal(await ask(t, url('/'), 'no call'), 'no call')
 })

@@ -23,7 +23,7 @@ export type Parsed = ParsedNow | Pending
 /** Validates what a codec has decoded, and tells which kind of message it is. */
 export type Parse = (decoded: unknown) => Parsed
 
-/** Builds the parser of a route without requests. `check` is that of `receive`. */
+/** Builds the parser of the messages that are no calls. `check` is that of `receive`. */
 export function buildParse (check: Check): Parse {
   return (decoded) => {
     const message = check(decoded)

@@ -34,11 +34,7 @@ export function buildQuestions (options: QuestionOptions): QuestionCodec {
     },
     isOrdinary (message) {
       try {
-        if (!(checkAnswer(message) instanceof Mismatch)) return false
-        // The `ref` of a client's request is not part of its schema either.
-        const hasRef = Object.hasOwn(message as object, 'ref')
-        const result = hasRef ? checkEitherWay(message as object, check) : check(message)
-        return !(result instanceof Mismatch)
+        return checkAnswer(message) instanceof Mismatch && !(check(message) instanceof Mismatch)
       } catch {
         // An async validator. Treated as an answer, the message makes `ws.ask` report that.
         return false
