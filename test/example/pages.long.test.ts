@@ -104,7 +104,7 @@ void t.test('each page reports a dead network within seconds', { skip }, async (
   const proxy = await startProxy(t, (await example()).port)
   const at = `http://127.0.0.1:${proxy.port}`
   for (const [path, words] of [
-    ['/chat?nick=ann', 'offline'], ['/connection-timer', 'offline'],
+    ['/chat?nick=ann&room=dead', 'offline'], ['/connection-timer', 'offline'],
     ['/gossip', 'offline'], ['/answer', 'offline: the rest follows after reconnecting']
   ] as const) {
     const page = await openFrozenPage(t, at + path)
@@ -115,6 +115,11 @@ void t.test('each page reports a dead network within seconds', { skip }, async (
       await page.waitForSelector('#confirm')
     }
     await untilState(page, 'open')
+    if (path.startsWith('/chat')) {
+      // A reply to a join that is still in flight would restart the wait for a ping.
+      await say(page, 'hello')
+      await shows(t, page, 'hello')
+    }
     proxy.isClosed = true
     proxy.blackHole()
     await page.clock.runFor(10_000)
