@@ -18,8 +18,8 @@ type Counts = Readonly<Record<string, number>>
 
 /*
  * Every metric, named by the conventions of Prometheus: `_total` for counters, base units. Label
- * values are bounded: declared routes, close codes, error codes, names of callbacks, the
- * request kinds of the schema, and the paths of procedures.
+ * values are bounded: declared routes, close codes, error codes, names of callbacks, and the paths
+ * of procedures.
  * test/docs/reference.test.ts checks that the documentation lists each of them.
  */
 export const METRICS: readonly Metric[] = [
@@ -74,7 +74,7 @@ export const METRICS: readonly Metric[] = [
   callbackMetric('callbacks_total', 'Callback calls', ({ calls }) => calls),
   callbackMetric('callback_seconds_total', 'Time spent in callbacks', ({ ms }) => ms / 1000),
   callbackMetric('callback_failures_total', 'Callback failures', ({ failures }) => failures),
-  metric('requests_total', 'Finished requests and joins, by kind and status of the reply',
+  metric('requests_total', 'Finished calls, by procedure (kind) and status of the reply',
     ['route', 'kind', 'status'],
     ({ routes }) => entriesOf(routes).flatMap(([route, { requests = {} }]) =>
       entriesOf(requests).flatMap(([kind, statuses]) => samplesOf(statuses, route, kind)))),

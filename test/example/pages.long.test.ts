@@ -104,7 +104,7 @@ void t.test('each page reports a dead network within seconds', { skip }, async (
   const proxy = await startProxy(t, (await example()).port)
   const at = `http://127.0.0.1:${proxy.port}`
   for (const [path, words] of [
-    ['/chat?nick=ann', 'offline'], ['/connection-timer', 'offline'],
+    ['/chat?nick=ann&room=dead', 'offline'], ['/connection-timer', 'offline'],
     ['/gossip', 'offline'], ['/answer', 'offline: the rest follows after reconnecting']
   ] as const) {
     const page = await openFrozenPage(t, at + path)
@@ -115,6 +115,11 @@ void t.test('each page reports a dead network within seconds', { skip }, async (
       await page.waitForSelector('#confirm')
     }
     await untilState(page, 'open')
+    if (path.startsWith('/chat')) {
+      // A reply to a join that is still in flight would restart the wait for a ping.
+      await say(page, 'hello')
+      await shows(t, page, 'hello')
+    }
     proxy.isClosed = true
     proxy.blackHole()
     await page.clock.runFor(10_000)
@@ -254,6 +259,27 @@ void t.test('the chat page shows each message once after Redis has lost its data
   await shows(t, page, '1', '2')
   await say(page, '3')
   await shows(t, page, '1', '2', '3')
+})
+
+void t.test('a restart with Redis keeps the history and the unsent messages of the chat page', {
+  skip: skip || skipWithout('redis-server')
+}, async (t) => {
+  const variables = { REDIS_URL: `redis://127.0.0.1:${(await startRedis(t)).port}` }
+  const server = await startExample(t, 0, variables)
+  const proxy = await startProxy(t, server.port)
+  const { page } = await openPage(t, `http://127.0.0.1:${proxy.port}/chat?nick=ann`)
+  await untilState(page, 'open')
+  await say(page, 'before')
+  await shows(t, page, 'before')
+
+  t.equal(await server.stop(), 0)
+  await untilOffline(page)
+  await say(page, 'during')
+  t.strictSame(await textsOf(page, '#waiting'), ['during'])
+
+  proxy.targetPort = (await startExample(t, 0, variables)).port
+  await shows(t, page, 'before', 'during')
+  t.equal(await page.locator('#messages >> text=/missing/').count(), 0, 'the join has recovered')
 })
 
 void t.test('each page links to its source code', { skip }, async (t) => {
