@@ -82,7 +82,7 @@ type Callback = (message: any, state: any, ws: any) => unknown
 /** A route whose messages and schemas have no types at compile time. */
 export interface UntypedRoute {
   readonly schema: { readonly websocket: object }
-  readonly validatorCompiler?: (options: any) => unknown
+  readonly validatorCompiler?: unknown
   readonly websocketOptions?: WebsocketOptions
   readonly websocketHandler: {
     readonly init?: (args: any, ws: any) => unknown
