@@ -9,7 +9,6 @@ import { connect as connectClient } from '../../src/client/index.ts'
 import { connect, refused } from '../helpers/client.ts'
 import { addUntyped, echo, HTTPS, startRoute, startServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
-import { procedure, start } from '../procedures/server.ts'
 import { readPage } from './pages.ts'
 
 /** Runs the page's logging client against a URL. Returns its close code and what it has logged. */
@@ -94,28 +93,3 @@ void t.test('AsyncAPI describes `zod/mini` only with the advised conversion', as
   })
   t.match(JSON.stringify(app.asyncapi()), '"text":{"type":"string"}')
 })
-
-const SEND_AFTER_AWAIT = `async function handler (_input, call) {
-  await null
-  try {
-    call.send({})
-    return 'skipped'
-  } catch (error) {
-    return error.code
-  }
-}`
-
-for (const [target, result, logged] of [
-  ['es2022', 'FST_WEBSOCK_UNSENDABLE', []],
-  ['es2016', 'skipped', ['a message of `call.send` cannot be sent, and is skipped']]
-] as const) {
-  void t.test(`an invalid \`call.send\` after an await in ${target}: ${result}`, async (t) => {
-    const { code } = transformSync(SEND_AFTER_AWAIT, { target })
-    // eslint-disable-next-line no-new-func -- the code is compiled for the target
-    const handler = new Function(`${code}\nreturn handler`)()
-    const message = { type: 'object', required: ['text'] }
-    const { peer, logs } = await start(t, { watch: procedure.join({ message, handler }) })
-    t.equal((await peer.enter('watch', 1)).result, result)
-    t.strictSame(logs.map(({ msg }) => msg), logged)
-  })
-}

@@ -23,7 +23,7 @@ for (const [name, schedule] of Object.entries(OUTSIDE)) {
         message,
         handler (_input, { send }) {
           schedule(() => {
-            for (const value of [1, null, 'two', 3]) send(value)
+            sendAll(send)
             sent.open()
           })
           return when === 'before' ? sent.opened : undefined
@@ -63,75 +63,51 @@ void t.test('an invalid message does not fail the call that has emitted it', asy
   t.equal(brief(await peer.next()), 'first ok')
 })
 
-async function sendLater (send: Send, depth: number): Promise<void> {
-  await turns()
-  if (depth === 0) send(null)
-  else await sendLater(send, depth - 1)
+const INSIDE: Record<string, (send: () => void) => unknown> = {
+  synchronously: (send) => send(),
+  'after an await': (send) => turns().then(send),
+  'in an async function that it only starts': (send) => {
+    void (async () => send())()
+  }
 }
 
-const INSIDE: Record<string, (send: Send) => unknown> = {
-  synchronously: (send) => send(null),
-  'after an await': (send) => sendLater(send, 0),
-  'in a deeply nested function': (send) => sendLater(send, 20),
-  'in a promise chain': (send) => Promise.all([turns().then(() => send(null)), turns()])
+function sendAll (send: Send): void {
+  for (const value of [1, null, 'two', 3]) send(value)
 }
 
-for (const [name, sendInvalid] of Object.entries(INSIDE)) {
-  void t.test(`an invalid message throws in the handler ${name}`, async (t) => {
-    const room = procedure.use(turns).join({ message, handler: (_, { send }) => sendInvalid(send) })
+for (const [name, run] of Object.entries(INSIDE)) {
+  void t.test(`the handler skips an invalid message ${name}`, async (t) => {
+    const room = procedure.join({ message, handler: (_, { send }) => run(() => sendAll(send)) })
     const { peer, logs } = await start(t, { room }, { zod: true })
-    t.equal(brief(await peer.enter('room', 1)), '1 500')
-    t.strictSame(messagesOf(logs), ['a websocket callback failed'])
+    t.equal(brief(await peer.enter('room', 1)), '1 ok')
+    t.strictSame(await peer.rest(), ['to 1: 1', 'to 1: 3'])
+    t.strictSame(messagesOf(logs), [SKIPPED])
   })
 
-  void t.test(`an invalid message throws in a listener ${name}`, async (t) => {
+  void t.test(`a listener skips an invalid message ${name}`, async (t) => {
     const room = procedure.join({
       message,
-      handler: (_, call) => call.subscribe('room', { handleInfo: () => sendInvalid(call.send) })
+      handler: (_, { subscribe, send }) =>
+        subscribe('room', { handleInfo: () => run(() => sendAll(send)) })
     })
     const { peer, logs, websock } = await start(t, { room }, { zod: true })
     await peer.enter('room', 1)
     void websock.publish('room', {})
     await until(() => logs.length > 0)
-    t.strictSame(messagesOf(logs), ['a listener of a topic failed'])
+    t.strictSame(await peer.rest(), ['to 1: 1', 'to 1: 3'])
+    t.strictSame(messagesOf(logs), [SKIPPED])
   })
 }
 
-void t.test('an invalid message rejects an async function that is only started', async (t) => {
-  let started: Promise<unknown> | undefined
-  const room = procedure.join({
-    message,
-    handler (_input, { send }) {
-      started = t.rejects((async () => send(null))(), { code: 'FST_WEBSOCK_UNSENDABLE' })
+void t.test('many joins and connections with invalid messages cause one log entry', async (t) => {
+  const room = procedure.join({ message, handler: (_, { send }) => sendAll(send) })
+  const { server, logs } = await start(t, { room }, { zod: true })
+  for (let connections = 0; connections < 3; connections++) {
+    const peer = await connectPeer(t, server)
+    for (let ref = 1; ref <= 3; ref++) {
+      peer.join('room', ref)
+      t.strictSame(await peer.rest(), [`${ref} ok`, `to ${ref}: 1`, `to ${ref}: 3`])
     }
-  })
-  const { peer, logs } = await start(t, { room }, { zod: true })
-  t.equal(brief(await peer.enter('room', 1)), '1 ok')
-  await started
-  t.strictSame(logs, [])
-})
-
-void t.test('an invalid message is skipped in a promise with a second listener', async (t) => {
-  const room = procedure.join({
-    message,
-    async handler (_input, { send }) {
-      const sending = sendLater(send, 0)
-      sending.catch(t.error)
-      await sending
-    }
-  })
-  const { peer, logs } = await start(t, { room }, { zod: true })
-  t.equal(brief(await peer.enter('room', 1)), '1 ok')
+  }
   t.strictSame(messagesOf(logs), [SKIPPED])
-})
-
-void t.test('an invalid message throws in the handler however stacks are formatted', async (t) => {
-  const { prepareStackTrace } = Error
-  t.teardown(() => { Error.prepareStackTrace = prepareStackTrace })
-  const room = procedure.join({ message, handler: (_, { send }) => sendLater(send, 0) })
-  const { peer } = await start(t, { room }, { zod: true })
-  const format = (error: Error): string => error.message
-  Error.prepareStackTrace = format
-  t.equal(brief(await peer.enter('room', 1)), '1 500')
-  t.equal(Error.prepareStackTrace, format)
 })

@@ -3,7 +3,6 @@ import { Holdings, type Holding } from '../../connection/requests/holdings.ts'
 import type { Scope } from '../../connection/requests/scope.ts'
 import { FST_WEBSOCK_TOO_MANY_JOINS } from '../../errors.ts'
 import type { TopicListener } from '../../pubsub/listener.ts'
-import type { JoinCallbackRunner } from './join-callbacks.ts'
 
 /** Each listener multiplies the work for one change of presence. */
 const MAX_LISTENERS_PER_TOPIC = 16
@@ -18,9 +17,7 @@ export class Listeners extends Holdings<TopicListener<never>> {
   }
 
   /** Adds a listener for a scope that has not ended. Throws FST_WEBSOCK_TOO_MANY_JOINS. */
-  listen (
-    scope: Scope, topic: string, listener: TopicListener<never>, join: JoinCallbackRunner
-  ): void {
+  listen (scope: Scope, topic: string, listener: TopicListener<never>): void {
     if (this.holdersOf(topic).length >= MAX_LISTENERS_PER_TOPIC) {
       throw new FST_WEBSOCK_TOO_MANY_JOINS(MAX_LISTENERS_PER_TOPIC, 'listeners of one topic')
     }
@@ -28,8 +25,7 @@ export class Listeners extends Holdings<TopicListener<never>> {
     const own = Object.create(null) as Record<string, unknown>
     for (const name of ['handleInfo', 'handlePresence'] as const) {
       const callback = listener[name]?.bind(listener)
-      if (callback === undefined) continue
-      own[name] = (event: never) => join.runCallback(() => callback(event))
+      if (callback !== undefined) own[name] = callback
     }
     this.#topics.listen(topic, own)
     this.add(scope, topic, own)
