@@ -7,7 +7,7 @@ import type { ClientState, WebSocketConstructor } from '../../src/client/index.t
 import { typed } from '../../src/index.ts'
 import { startUntyped } from '../helpers/server.ts'
 import { connect, defer, startScripted, until } from './helpers.ts'
-import { RECONNECT_MS, simulate, Simulation } from './simulation.ts'
+import { FakeSocket, RECONNECT_MS, simulate, Simulation } from './simulation.ts'
 
 void t.test('notifies a subscriber immediately and of each state', async (t) => {
   const sim = new Simulation(t)
@@ -161,6 +161,32 @@ void t.test('wake reconnects immediately, with one socket for many calls', async
   for (let calls = 0; calls < 100; calls++) wake()
   await sim.settle()
   t.strictSame([sim.status, sim.sockets.length], ['open', 2])
+})
+
+void t.test('close keeps its code if the socket fails its handshake synchronously', async (t) => {
+  /** Like the WebSocket of Node 22. */
+  class Socket extends FakeSocket {
+    onerror?: () => void
+    override close (): void { this.onerror?.() }
+  }
+  const shouldReconnect = t.captureFn(() => false)
+  const sim = await simulate(t, { WebSocket: Socket as never, shouldReconnect })
+  const states: ClientState[] = []
+  sim.client.subscribe((state) => { states.push(state) })
+  sim.client.close(4000, 'bye')
+  t.strictSame(states, [
+    { status: 'connecting', attempt: 1 }, { status: 'closed', code: 4000, reason: 'bye' }
+  ])
+  t.strictSame(shouldReconnect.calls, [])
+})
+
+void t.test('a close with an invalid code throws, and leaves the client working', async (t) => {
+  const sim = await simulate(t)
+  const { restore } = t.capture(sim.socket, 'close', () => { throw new RangeError('invalid') })
+  t.throws(() => sim.client.close(1), RangeError)
+  restore()
+  t.equal(sim.client.send({ text: 'still open' }), 'sent')
+  t.strictSame(sim.textsByConnection, [['still open']])
 })
 
 void t.test('wake does not reopen a closed client', async (t) => {

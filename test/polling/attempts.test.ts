@@ -120,6 +120,27 @@ void t.test('the error of a request names the status of a rejected polling attem
   await t.rejects(client.request({}), { message: /HTTP status 401/ })
 })
 
+for (const [name, createClass] of Object.entries({
+  polling: () => PollingWebSocket,
+  'a WebSocket with a fallback': () => withPolling(WebSocket)
+})) {
+  void t.test(`close keeps its code during the handshake of ${name}`, async (t) => {
+    const [entered, hook] = [gate(), gate()]
+    const { url } = await startWithHook(t, async () => {
+      entered.open()
+      await hook.opened
+      return undefined
+    })
+    const { client, codes } = dial(t, url('/'), createClass())
+    await entered.opened
+    client.close(4000, 'bye')
+    hook.open()
+    await turns()
+    t.strictSame(client.getSnapshot(), { status: 'closed', code: 4000, reason: 'bye' })
+    t.strictSame(codes, [4000])
+  })
+}
+
 void t.test('an attempt that is abandoned during a slow hook does not open', async (t) => {
   const hook = gate()
   let isInHook = false
