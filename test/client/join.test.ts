@@ -107,17 +107,19 @@ void t.test('treats $topic as an ordinary field on a client without joins', asyn
   t.strictSame(sim.positions, ['', 'global.1'])
 })
 
-void t.test('sends onOpen messages, joins, retried requests and then the queue', async (t) => {
+void t.test('sends onOpen messages, rejoins, retried requests and then the queue', async (t) => {
   const sim: Simulation = new Simulation(t, { onOpen: () => sim.client.send({ text: 'auth' }) })
   await sim.settle()
   track(sim.client.request({ text: 'retried' }, { retry: true }))
   watchCards(sim.client, { text: 'old join' })
+  await sim.settle()
+  acknowledge(lastCall(sim), sim.socket)
   sim.socket.drop()
   sim.client.send({ text: 'queued' })
   watchCards(sim.client, { text: 'new join' })
   sim.client.wake()
   await sim.settle()
-  t.strictSame(sim.textsByConnection[1], ['auth', 'old join', 'new join', 'retried', 'queued'])
+  t.strictSame(sim.textsByConnection[1], ['auth', 'old join', 'retried', 'queued', 'new join'])
 })
 
 void t.test('sends a join before a request that follows it in the same turn', async (t) => {

@@ -19,8 +19,11 @@ type QueryFunction = (context: FetchContext) => Promise<unknown>
 /** A call of a `queryFn` that has not settled. */
 interface Load {
   readonly queryKey: FetchContext['queryKey']
-  /** True if a read for this fetch may precede even a join that was queued before this call. */
-  readonly isEarly: boolean
+  /**
+   * The queue's `order` at its start: it follows each join whose `order` is not higher. 0 if a read
+   * for this fetch may precede even a join that was queued before this call.
+   */
+  readonly order: number
 }
 
 const loadsByClient = new WeakMap<ClientInternals, Set<Load>>()
@@ -34,10 +37,14 @@ export function recordLoads (procedure: unknown, queryFn: QueryFunction): QueryF
 
   const recording: QueryFunction = async (context) => {
     const isLaterPage = Object.keys(context.pageParam ?? {}).length > 0
-    const load = { queryKey: context.queryKey, isEarly: isLaterPage || client.queue.isOvertaking }
+    const { count, order } = client.queue
+    const load = { queryKey: context.queryKey, order: isLaterPage ? 0 : order }
     loadsOf(client).add(load)
     try {
-      return await queryFn(context)
+      const loading = queryFn(context)
+      // This call only reads, so it is not counted: a later join may overtake it.
+      client.queue.count = count
+      return await loading
     } finally {
       loadsOf(client).delete(load)
     }
@@ -47,20 +54,21 @@ export function recordLoads (procedure: unknown, queryFn: QueryFunction): QueryF
 }
 
 /**
- * Call this when a join is queued, and its result when the first attempt succeeds. That returns
- * the queries whose first load is certainly a call that was sent after the join.
+ * Call this just before queuing a join, and its result when the first attempt succeeds. That
+ * returns the queries whose first load is certainly a call that was sent after the join.
  */
 export function watchFirstLoads (
   client: ClientInternals
 ): (queries: readonly CachedQuery[]) => Set<CachedQuery> {
   const loads = loadsOf(client)
-  // Without a socket they are still queued, and a join goes ahead of queued calls.
-  const sentBefore = new Set(client.connection.openSocket ? loads : [])
+  // With a socket, the loads so far may have been sent, so they count after all.
+  if (client.connection.openSocket) client.queue.count++
+  const { count } = client.queue
 
   return (queries) => {
     const laterKeys = new Set([...loads].map(({ queryKey }) => queryKey))
     for (const load of loads) {
-      if (load.isEarly || sentBefore.has(load)) laterKeys.delete(load.queryKey)
+      if (load.order < count) laterKeys.delete(load.queryKey)
     }
     return new Set(queries.filter(({ queryKey, options, state }) => {
       const isFirstLoad = state.fetchStatus === 'fetching' && state.data === undefined

@@ -68,6 +68,18 @@ for (const [version, tanstack] of TANSTACK_VERSIONS) {
     t.strictSame([row.data, page.store.reads], [1, [0, 1, 0]])
   })
 
+  void t.test(`${version}: repeats a first load that a queued call keeps ahead`, async (t) => {
+    const page = await setUp(t, tanstack)
+    const finish = changeUnnoticed(page)
+    const row = page.showRow(0)
+    const call = page.api.rows.get({ id: 2 })
+    page.showRow(1)
+    page.join()
+    await finish()
+    await call
+    t.strictSame([row.data, page.store.reads], [1, [0, 2, 1, 0]])
+  })
+
   void t.test(`${version}: repeats a first load that onOpen has sent`, async (t) => {
     const page: Page = await setUp(t, tanstack, { onOpen: () => { page.showRow(0) } })
     const finish = changeUnnoticed(page)
