@@ -153,32 +153,26 @@ test('postAt accepts a small time if a fake Date has started at 0', async (t, cl
 
 void root.test('the error of postAfter names postAt where that is the remedy', async (t) => {
   const { ws } = await startManual(t)
-  for (const ms of [-1, 2 ** 31]) {
-    t.throws(() => ws.postAfter('over', ms), {
-      code: 'FST_WEBSOCK_INVALID_DELAY',
-      message: new RegExp(`got ${ms}\\. For a deadline, use ws\\.postAt$`)
-    })
-  }
-  t.ok(t.throws(() => ws.postAfter('over', -1)) instanceof RangeError)
+  const error = t.throws(() => ws.postAfter('over', 2 ** 31), {
+    code: 'FST_WEBSOCK_INVALID_DELAY',
+    message: /got 2147483648\. For a deadline, use ws\.postAt$/
+  })
+  t.ok(error instanceof RangeError)
   t.throws(() => ws.postAfter('over', NaN), { message: /got NaN$/ })
   t.throws(() => ws.postInterval('tick', -1), { message: /got -1$/ })
 })
 
-void root.test('a handler can reject a late client by catching that error', async (t) => {
+void root.test('postAfter treats a negative delay as 0', async (t) => {
   const { url } = await startRoute(t, {
     init (_args, ws) {
-      ws.closeAt(Date.now())
-      ws.closeAt(null)
-      try {
-        ws.postAfter('over', -1)
-      } catch (error: any) {
-        return ws.stop('normal', [4000, error.code])
-      }
+      for (const ms of [0, -0.5, -60_000, -Infinity]) ws.postAfter(String(ms), ms)
     },
-    handleInfo () {}
+    handleInfo: (info, _state, ws) =>
+      info === '-Infinity' ? ws.stop('normal', 4000, info) : ws.push(info as string)
   })
-  const { closed } = await connect(t, url('/'))
-  t.strictSame(await closed, { code: 4000, reason: 'FST_WEBSOCK_INVALID_DELAY' })
+  const client = await connect(t, url('/'))
+  t.equal((await client.closed).code, 4000)
+  t.strictSame(client.received, ['0', '-0.5', '-60000', '-Infinity'])
 })
 
 const STEP = fc.oneof(...weigh<{ action: string, amount: number }>(

@@ -91,7 +91,7 @@ async function errorOf (t: Test, call: Call): Promise<unknown> {
 }
 
 const DELAYS = [
-  { method: 'postAfter', min: 0, valid: [0, 0.5, 2 ** 31 - 1], invalid: [-1, NaN, Infinity] },
+  { method: 'postAfter', min: 0, valid: [0, 0.5, 2 ** 31 - 1], invalid: [NaN, Infinity] },
   { method: 'postInterval', min: 1, valid: [1, 2 ** 31 - 1], invalid: [0, 0.5, -1, NaN] }
 ] as const
 
