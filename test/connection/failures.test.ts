@@ -104,8 +104,9 @@ for (const [mode, wrap] of MODES) {
         const { raw, trial } = await trials.open(t, callback, wrap(act))
         const frames = await wireUntilClose(raw)
         const lines = failuresOf(trials.logs, trial.ws?.id)
-        // Without a state there is no `terminate`.
-        const ends = callback === 'init' ? 0 : 1
+        // Without a result of `init` there is no `terminate`.
+        const isResult = name in UNSENDABLE || name.startsWith('stop with')
+        const ends = callback === 'init' && !isResult ? 0 : 1
         t.strictSame(
           [frames, trial.ws?.signal.aborted, trial.terminated.length, lines.length],
           [['close 1011'], true, ends, 1],
@@ -115,7 +116,8 @@ for (const [mode, wrap] of MODES) {
         t.match(lines, [{ ...line, ...logged }], `${callback}, ${name}: the log entry`)
         for (const { reason, state } of trial.terminated) {
           const { type, code: closed, error } = reason as { type: string, code: number, error: any }
-          t.strictSame([type, closed, state], ['error', 1011, 'first'])
+          t.strictSame([type, closed], ['error', 1011])
+          if (callback !== 'init') t.equal(state, 'first')
           if (code !== undefined) t.equal(error.code, code)
           else t.equal(error, THROWN[Number(name.slice(6))]?.[0], 'the same object')
         }

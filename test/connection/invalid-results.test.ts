@@ -1,7 +1,7 @@
-// The advice for a callback that returns a bare value instead of a result.
+// Callbacks that return a bare value instead of a result, or a result that cannot be sent.
 import t, { type Test } from 'tap'
 import { typed } from '../../src/index.ts'
-import { connectAndSend } from '../helpers/client.ts'
+import { connect, connectAndSend } from '../helpers/client.ts'
 import { startUntyped, type UntypedRoute } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 import { procedure } from '../procedures/server.ts'
@@ -47,3 +47,33 @@ void t.test('the function that app.websock.subscribe returns is no result', asyn
   t.equal((await client.closed).code, 1011)
   t.strictSame(logs.map(({ err }) => err?.code), ['FST_WEBSOCK_INVALID_RESULT'])
 })
+
+const UNSENDABLE: Record<string, (ws: any, state: string) => unknown> = {
+  'a message': (ws, state) => ws.push([{ title: 'first' }, {}], state),
+  'a last message': (ws, state) => ws.stop('normal', 4000, {}, state),
+  'a close code': (ws, state) => ws.stop('normal', 1005, undefined, state)
+}
+
+for (const [what, resultOf] of Object.entries(UNSENDABLE)) {
+  for (const callback of ['init', 'async init']) {
+    void t.test(`terminate gets the state if ${what} of ${callback} is unsendable`, async (t) => {
+      const ends: unknown[] = []
+      const lock = (_args: unknown, ws: unknown): unknown => resultOf(ws, 'locked')
+      const send = { type: 'object', required: ['title'], properties: { title: {} } }
+      const { app, url } = await startUntyped(t, {
+        schema: { websocket: { send } },
+        websocketHandler: {
+          init: callback === 'init' ? lock : async (args, ws) => lock(args, ws),
+          terminate ({ type }, state) { ends.push([type, state]) }
+        }
+      })
+      const client = await connect(t, url('/'))
+      t.equal((await client.closed).code, 1011)
+      t.strictSame(client.received, [])
+      const stats = () => app.websock.stats().routes['/']!
+      await until(() => Object.keys(stats().closed).length > 0)
+      t.strictSame(ends, [['error', 'locked']])
+      t.strictSame(stats().connections, { opening: 0, open: 0, closing: 0 })
+    })
+  }
+}

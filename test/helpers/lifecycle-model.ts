@@ -157,11 +157,14 @@ export class LifeModel {
       const taken = this.offer({ kind: 'info', id: `${id}.${i}`, script: INFO })
       this.log.push(`posted ${id}.${i} ${taken}`)
     }
+    if (kind === 'init' && !['throw', 'no result'].includes(outcome)) {
+      this.#initReturned = true
+      if (['unsendable', 'bad code'].includes(outcome)) this.#state = id
+    }
     // After the close nothing is sent, so no message is unsendable.
     if (FAILURES.includes(outcome) || (outcome === 'unsendable' && this.#open)) {
       return this.end('error 1011', 'close 1011')
     }
-    if (kind === 'init') this.#initReturned = true
     if (!['nothing', 'push', 'detail'].includes(outcome)) this.#state = id
     const messages = [...MESSAGES[outcome] ?? ''].map((end) => `text ${id}${end}`)
     if (this.#open) this.wire.push(...messages)
