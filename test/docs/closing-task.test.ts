@@ -25,7 +25,6 @@ test('failed work is logged, and closes with 1011', async (t) => {
   t.strictSame(logs.map(({ err }) => err?.message), ['unavailable'])
 })
 
-// The signal is aborted while the connection is still open, so this needs `!signal.aborted`.
 for (const shutdownMessages of ['drop', 'finish'] as const) {
   test(`a drain with '${shutdownMessages}' closes unfinished work with 1012`, async (t, clock) => {
     const work = (signal: AbortSignal) => once(signal, 'abort')
