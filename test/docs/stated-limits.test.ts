@@ -11,11 +11,8 @@ import { exactTest, test } from '../pubsub/frozen-clock.ts'
 import { openTab, procedure, serveProcedures } from './procedure-blocks.ts'
 import { runBlock } from './run-block.ts'
 
-const LAST_MESSAGES = { post: [], publish: [], broadcast: ['bye'], stop: ['bye'] }
-
-for (const [way, expected] of Object.entries(LAST_MESSAGES)) {
-  const outcome = expected.length === 0 ? 'is dropped by ref.close' : 'arrives'
-  void t.test(`the last message of an HTTP route, sent with ${way}, ${outcome}`, async (t) => {
+for (const way of ['post', 'publish', 'broadcast', 'stop']) {
+  void t.test(`the last message of an HTTP route, sent with ${way}, arrives`, async (t) => {
     const { url, http } = await startServer(t, (app) => {
       app.get('/', {
         websocketHandler: {
@@ -37,7 +34,7 @@ for (const [way, expected] of Object.entries(LAST_MESSAGES)) {
     client.socket.on('message', (data) => received.push(String(data)))
     await fetch(http('/kick'), { method: 'POST' })
     t.equal((await client.closed).code, 4001)
-    t.strictSame(received, expected)
+    t.strictSame(received, ['bye'])
   })
 }
 
