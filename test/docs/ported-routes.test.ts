@@ -42,8 +42,10 @@ void t.test('a raw message is an object, whose text is a string', async (t) => {
   t.strictSame([await client.ask('a'), await client.next()], ['[object Object]', 'string'])
 })
 
-void t.test('a loop overflows the send buffer, unless it waits or has room', async (t) => {
-  const sendAll = (ws: any) => { for (const part of SNAPSHOT) ws.send(part) }
+void t.test('a sender overflows the send buffer, unless it waits or has room', async (t) => {
+  const sendAll = async (ws: any) => {
+    for (const part of SNAPSHOT) ws.send(await Promise.resolve(part))
+  }
   const sendPaced = async (ws: any) => {
     for (const part of SNAPSHOT) {
       ws.send(part)
