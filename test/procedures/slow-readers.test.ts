@@ -151,20 +151,62 @@ for (const window of [undefined, 1]) {
   })
 }
 
-for (const isAsync of [true, false]) {
-  void t.test(`a join that sends too much before its result is logged (${isAsync})`, async (t) => {
+void t.test('a join that keeps sending before its result fails, and is logged', async (t) => {
+  const tail = procedure.join({
+    async handler (_input, { send }) {
+      for (let line = 0; line < 20; line++) {
+        send('x'.repeat(100))
+        await turns()
+      }
+    }
+  })
+  const { peer, logs } = await start(t, { tail }, { options: { maxBufferedBytes: 1_024 } })
+  for (const ref of [1, 2]) {
+    peer.join('tail', ref)
+    t.equal(await replyTo(peer, ref), `${ref} 503`)
+  }
+  t.equal(logs.length, 1)
+  t.match(logs[0], { level: 40, procedure: 'tail', msg: /more than `maxBufferedBytes`/ })
+})
+
+for (const slowPeer of ['close', 'wait'] as const) {
+  for (const concurrent of [false, true]) {
+    const title = `a join's loop of call.send arrives whole (${slowPeer}, concurrent ${concurrent})`
+    void t.test(title, async (t) => {
+      const lines = Array.from({ length: 160 }, (_none, index) => `${index}`)
+      const tail = procedure.join({
+        concurrent,
+        message: typed(),
+        async handler (_input, { send, subscribe }) {
+          await subscribe('room')
+          for (const line of lines) send(line.padEnd(DOWNLOAD_BYTES / lines.length))
+          await turns()
+          websock.broadcast('room', 'news')
+        }
+      })
+      const { peer, logs, websock } = await start(t, { tail }, { options: { slowPeer } })
+      t.equal(brief(await peer.enter('tail', 1)), '1 ok')
+      const frames = await peer.take(lines.length + 1)
+      t.strictSame(frames.map(({ $message }) => $message.trim()), [...lines, 'news'])
+      t.strictSame(logs, [])
+    })
+  }
+
+  void t.test(`${slowPeer}: a join waits until the client has read the loop before`, async (t) => {
+    let started = 0
     const tail = procedure.join({
       handler (_input, { send }) {
-        for (let line = 0; line < 20; line++) send('x'.repeat(100))
-        return isAsync ? turns() : undefined
+        started++
+        for (let line = 0; line < 160; line++) send('x'.repeat(DOWNLOAD_BYTES / 64))
       }
     })
-    const { peer, logs } = await start(t, { tail }, { options: { maxBufferedBytes: 1_024 } })
-    for (const ref of [1, 2]) {
-      peer.join('tail', ref)
-      t.equal(await replyTo(peer, ref), `${ref} ${isAsync ? 503 : 'ok'}`)
-    }
-    t.equal(logs.length, 1)
-    t.match(logs[0], { level: 40, procedure: 'tail', msg: /more than `maxBufferedBytes`/ })
+    const { peer } = await start(t, { tail }, { options: { slowPeer } })
+    peer.client.socket.pause()
+    for (const ref of [1, 2]) peer.join('tail', ref)
+    await until(() => started > 0)
+    await turns()
+    t.equal(started, 1)
+    peer.client.socket.resume()
+    t.equal(await replyTo(peer, 2), '2 ok')
   })
 }

@@ -33,6 +33,13 @@ export class PreparedMessage {
     return frame
   }
 
+  /** Returns the message without its framing. */
+  toOutgoingFrame (): OutgoingFrame {
+    const opcode = this.#opcode
+    if (opcode === 'text') return { opcode, data: this.#payload.toString() }
+    return { opcode, data: this.#payload }
+  }
+
   #deflate (windowBits: number): PreparedBatch {
     const data = deflateMessage(this.#payload, windowBits)
     return new PreparedBatch(buildFrame(FIRST_BYTES[this.#opcode] | RSV1, data))

@@ -24,7 +24,8 @@ export interface BufferedBytes {
 interface Buffered {
   readonly message: PreparedMessage
   readonly to: Recipient
-  readonly bytes: number
+  /** What it counts towards the limit. Zero if it is part of its join's result. */
+  bytes: number
 }
 
 /**
@@ -39,6 +40,8 @@ export class BufferedMessages {
   readonly #joining = new Set<CallScope>()
   /** The joins whose clean end waits for their reply, or for buffered messages. */
   readonly #finishing = new Set<Scope>()
+  /** The joins whose messages count as their result, and whether further ones still do. */
+  readonly #results = new Map<Recipient, { isOpen: boolean }>()
   #buffered: Buffered[] = []
   #isOverflowPending = false
 
@@ -56,10 +59,32 @@ export class BufferedMessages {
   /** Buffers a message. Returns false if the caller must send it now. */
   buffer (message: PreparedMessage, to: Recipient): boolean {
     if (this.#blockersOf(to).length === 0) return false
+    if (this.#results.get(to)?.isOpen === true) {
+      this.#buffered.push({ message, to, bytes: 0 })
+      return true
+    }
     const bytes = Math.max(message.frame(undefined).length, MIN_BYTES_PER_MESSAGE)
     this.#buffered.push({ message, to, bytes })
     this.#total.bufferedBytes += bytes
-    if (this.#total.bufferedBytes > this.#connection.limits.maxBufferedBytes) this.#overflow(to)
+    const isFull = this.#total.bufferedBytes > this.#connection.limits.maxBufferedBytes
+    if (isFull && !this.#openResult(to)) this.#overflow(to)
+    return true
+  }
+
+  /**
+   * Counts what a join has sent, and sends until the next microtask, as part of its result. Like a
+   * callback in `SendQueue`, a join gets this only once. Returns false if it does not apply.
+   */
+  #openResult (to: Recipient): boolean {
+    if (typeof to === 'string' || !this.#joining.has(to) || this.#results.has(to)) return false
+    if (this.#connection.limits.slowPeer === 'drop') return false
+    const result = { isOpen: true }
+    this.#results.set(to, result)
+    queueMicrotask(() => { result.isOpen = false })
+    for (const buffered of this.#buffered.filter((each) => each.to === to)) {
+      this.#total.bufferedBytes -= buffered.bytes
+      buffered.bytes = 0
+    }
     return true
   }
 
@@ -74,6 +99,7 @@ export class BufferedMessages {
   /** Sends or discards what waited for a join, because that has got its reply or has ended. */
   release (join: CallScope): void {
     this.#joining.delete(join)
+    this.#results.delete(join)
     const all = this.#buffered
     this.#buffered = []
     for (const buffered of all) {
@@ -82,10 +108,16 @@ export class BufferedMessages {
       if (isWanted && this.#blockersOf(to).length > 0) this.#buffered.push(buffered)
       else {
         this.#total.bufferedBytes -= buffered.bytes
-        if (isWanted) this.#connection.transport.queue.broadcast(buffered.message)
+        if (isWanted) this.#send(buffered)
       }
     }
     for (const each of [...this.#finishing]) if (this.#finishing.delete(each)) each.finish()
+  }
+
+  #send ({ message, bytes }: Buffered): void {
+    const { queue } = this.#connection.transport
+    if (bytes === 0) queue.sendPreparedResult(message)
+    else queue.broadcast(message)
   }
 
   /**
