@@ -27,12 +27,6 @@ export class Codecs {
     this.#current = Math.max(0, this.protocols?.indexOf(protocol) ?? 0)
   }
 
-  /** False for a custom text codec, because a route with one would try to decode a text ping. */
-  get allowsTextPing (): boolean {
-    const codec = this.#codecs[this.#current] as AnyCodec
-    return codec === plainJson || codec.opcode === 'binary'
-  }
-
   /** Throws what a codec throws. */
   encode (message: unknown): Encodings {
     return this.#codecs.map((codec) => toOwnPayload(codec.encode(message)))
@@ -68,8 +62,6 @@ function toOwnPayload (output: string | ArrayBufferView | ArrayBuffer | undefine
   return bytes.slice()
 }
 
-/** In UTF-8, per UTF-16 code unit. */
-export const MAX_BYTES_PER_CHARACTER = 3
 const NON_ASCII = /[\u0080-\uffff]/
 
 /** Returns the size in bytes, of text as UTF-8. There is no `TextEncoder` in jsdom. */

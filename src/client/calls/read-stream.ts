@@ -104,11 +104,7 @@ class StreamReader implements Receiver {
   receive (message: Fields): void {
     if (message['$to'] !== this.#ref) return
     const isFirst = this.#consumed === 0 && this.#buffer.length === 0
-    if (isFirst) {
-      this.#firstMessageAt = performance.now()
-      // The reply comes last, and the send queue must not wait for it.
-      this.#target.client.requests.markAnswered(this.#ref)
-    }
+    if (isFirst) this.#firstMessageAt = performance.now()
     this.#buffer.push(message['$message'])
     this.#wake?.()
   }

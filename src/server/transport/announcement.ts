@@ -15,3 +15,8 @@ export function buildAnnouncement (messageBytes: number): Buffer | undefined {
   const pings = ANNOUNCEMENT_PREFIX_PINGS + Math.ceil(messageBytes / BYTES_PER_ANNOUNCED_PING)
   return LONGEST_ANNOUNCEMENT.subarray(0, pings * PING_FRAME.length)
 }
+
+/** Returns false for most messages, which saves measuring a text. UTF-8 has up to 3 bytes a unit. */
+export function mayNeedAnnouncement (payload: string | Uint8Array): boolean {
+  return payload.length * 3 >= BYTES_PER_ANNOUNCED_PING
+}
