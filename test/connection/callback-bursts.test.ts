@@ -11,7 +11,7 @@ import { exactTest as test } from '../pubsub/frozen-clock.ts'
 
 interface Sender { send (message: string): boolean }
 
-const ROWS = Array.from({ length: 300 }, (_none, index) => `${index} `.padEnd(1000, 'x'))
+const ROWS = Array.from({ length: 240 }, (_none, index) => `${index} `.padEnd(1000, 'x'))
 const LARGE = 'x'.repeat(100_000)
 const LIMITS = { maxBufferedBytes: 4000, maxMailboxLength: 8 }
 const SLOW_PEER = [{ code: 1013 }]
@@ -83,6 +83,35 @@ for (const slowPeer of ['close', 'wait'] as const) {
     t.match(reasons, SLOW_PEER)
   })
 
+  for (const [name, message, cost] of [['large', ROWS[0]!, 1000], ['empty', '', 64]] as const) {
+    test(`${slowPeer}: an endless loop of ${name} messages stops at its limit`, async (t) => {
+      const limit = 64 * LIMITS.maxBufferedBytes / cost
+      // On top come a write batch, the send buffer and the backlog of other messages.
+      const most = limit + (65_536 + 3 * LIMITS.maxBufferedBytes) / (message.length + 2)
+      let accepted = 0
+      const { reasons } = await startStalled(t, { slowPeer }, {
+        handleIn (_message, _state, ws) {
+          while (accepted < most && ws.send(message)) accepted++
+        }
+      })
+      await turns()
+      t.ok(accepted > limit && accepted < most, `accepted ${accepted}`)
+      t.match(reasons, SLOW_PEER)
+    })
+  }
+
+  test(`${slowPeer}: a task's loop is not exempt while a callback awaits`, async (t) => {
+    const [loaded, started] = [gate(), gate()]
+    const { ws, reasons } = await startStalled(t, { slowPeer }, { handleIn: () => loaded.opened })
+    ws.run(() => started.opened.then(() => sendRows(ws)))
+    await turns()
+    started.open()
+    await turns()
+    loaded.open()
+    await turns()
+    t.match(reasons, SLOW_PEER)
+  })
+
   for (const [name, pause] of [['turn', turns], ['microtask', async () => {}]] as const) {
     test(`${slowPeer}: a sender in each ${name} is limited while a callback awaits`, async (t) => {
       const loaded = gate()
@@ -107,7 +136,7 @@ for (const slowPeer of ['close', 'wait'] as const) {
           for (let count = 0; count < 200; count++) ws.send(buffer.fill(count, 99_999))
           ws.close()
         }
-      }, {}, { websock: { ...LIMITS, slowPeer, compress } })
+      }, {}, { websock: { slowPeer, compress } })
       const client = await connect(t, server.url('/'))
       t.equal((await client.closed).code, 1000)
       t.strictSame(client.received.map((message) => message.at(-1)), [...Array(200).keys()])

@@ -169,6 +169,22 @@ void t.test('a join that keeps sending before its result fails, and is logged', 
   t.match(logs[0], { level: 40, procedure: 'tail', msg: /more than `maxBufferedBytes`/ })
 })
 
+void t.test("a join's loop of call.send fails above 64 times maxBufferedBytes", async (t) => {
+  const tail = procedure.join({
+    input: typed<number>(),
+    message: typed(),
+    async handler (lines, { send }) {
+      for (let line = 0; line < lines; line++) send('x'.repeat(1_000))
+      await turns()
+    }
+  })
+  const { peer } = await start(t, { tail }, { options: { maxBufferedBytes: 1_024 } })
+  peer.join('tail', 1, 70)
+  t.equal(await replyTo(peer, 1), '1 503')
+  peer.join('tail', 2, 60)
+  t.equal(await replyTo(peer, 2), '2 ok')
+})
+
 for (const slowPeer of ['close', 'wait'] as const) {
   for (const concurrent of [false, true]) {
     const title = `a join's loop of call.send arrives whole (${slowPeer}, concurrent ${concurrent})`

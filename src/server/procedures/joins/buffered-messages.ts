@@ -2,6 +2,7 @@ import type { ConnectionCore } from '../../connection/core.ts'
 import type { Scope } from '../../connection/requests/scope.ts'
 import type { Subscriptions } from '../../connection/requests/subscriptions.ts'
 import { FST_WEBSOCK_MESSAGES_MISSED } from '../../errors.ts'
+import { OpenResult } from '../../transport/open-result.ts'
 import type { PreparedMessage } from '../../transport/prepared-message.ts'
 import type { CallScope } from '../call-scope.ts'
 
@@ -40,8 +41,8 @@ export class BufferedMessages {
   readonly #joining = new Set<CallScope>()
   /** The joins whose clean end waits for their reply, or for buffered messages. */
   readonly #finishing = new Set<Scope>()
-  /** The joins whose messages count as their result, and whether further ones still do. */
-  readonly #results = new Map<Recipient, { isOpen: boolean }>()
+  /** The joins whose messages count as their result. */
+  readonly #results = new Map<Recipient, OpenResult>()
   #buffered: Buffered[] = []
   #isOverflowPending = false
 
@@ -59,11 +60,11 @@ export class BufferedMessages {
   /** Buffers a message. Returns false if the caller must send it now. */
   buffer (message: PreparedMessage, to: Recipient): boolean {
     if (this.#blockersOf(to).length === 0) return false
-    if (this.#results.get(to)?.isOpen === true) {
+    const bytes = Math.max(message.frame(undefined).length, MIN_BYTES_PER_MESSAGE)
+    if (this.#results.get(to)?.add(bytes) === true) {
       this.#buffered.push({ message, to, bytes: 0 })
       return true
     }
-    const bytes = Math.max(message.frame(undefined).length, MIN_BYTES_PER_MESSAGE)
     this.#buffered.push({ message, to, bytes })
     this.#total.bufferedBytes += bytes
     const isFull = this.#total.bufferedBytes > this.#connection.limits.maxBufferedBytes
@@ -72,15 +73,14 @@ export class BufferedMessages {
   }
 
   /**
-   * Counts what a join has sent, and sends until the next microtask, as part of its result. Like a
-   * callback in `SendQueue`, a join gets this only once. Returns false if it does not apply.
+   * Counts what a join has sent, and the rest of this synchronous run, as part of its result. Like
+   * a callback in `SendQueue`, a join gets this only once. Returns false if it does not apply.
    */
   #openResult (to: Recipient): boolean {
     if (typeof to === 'string' || !this.#joining.has(to) || this.#results.has(to)) return false
-    if (this.#connection.limits.slowPeer === 'drop') return false
-    const result = { isOpen: true }
-    this.#results.set(to, result)
-    queueMicrotask(() => { result.isOpen = false })
+    const { maxBufferedBytes, slowPeer } = this.#connection.limits
+    if (slowPeer === 'drop') return false
+    this.#results.set(to, new OpenResult(maxBufferedBytes))
     for (const buffered of this.#buffered.filter((each) => each.to === to)) {
       this.#total.bufferedBytes -= buffered.bytes
       buffered.bytes = 0
