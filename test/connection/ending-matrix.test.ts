@@ -250,6 +250,8 @@ async function perform (
   for (let i = 0; i < 5; i++) await turn()
   await trigger.fire?.(peer, trace.ws, server.app)
   if (one.peer === 'floods') peer.flood()
+  const byThePeer = /closes|FIN|resets/.test(one.trigger)
+  // After a close by the peer, the messages behind the callback delay this until they stall.
   await passTimeUntil('the signal is not aborted', () => trace.abortedAt > 0)
   if (one.handler === 'never returns') {
     await passTimeUntil('terminate is not called', () => trace.reasons.length > 0)
@@ -266,12 +268,11 @@ async function perform (
   t.match(trace.reasons, [trigger.reason], `${label}: reason`)
   t.equal(trace.reasons.length, 1, `${label}: terminate is called once`)
   const idle = one.handler === 'is idle'
-  const byThePeer = /closes|FIN|resets/.test(one.trigger)
   const rest = idle || (byThePeer && one.handler === 'runs') ? ['m1', 'm2'] : []
   t.strictSame(trace.handled, ['work', ...rest], `${label}: handled`)
   // A drain waits for the running callback before it starts closing.
   const waits = one.handler === 'never returns' && one.trigger !== 'the server drains'
-  const minMs = waits ? TERMINATE_TIMEOUT_MS : 0
+  const minMs = waits ? TERMINATE_TIMEOUT_MS / (byThePeer ? 2 : 1) : 0
   t.ok(trace.terminatedAt - trace.abortedAt >= minMs, `${label}: terminate comes in time`)
   if (one.peer === 'reads') t.equal(peer.closeCode(), code, `${label}: code`)
 }

@@ -209,7 +209,10 @@ test('a task of an info gets its second, and one in the last second warns', asyn
   const route = await new Recorder().start(t, FINISH, {
     async handleInfo (_info, _state, ws) {
       await pause(1500)
-      ws.run((signal) => { aborted.push(signal.aborted) })
+      ws.run(async (signal) => {
+        await Promise.resolve()
+        aborted.push(signal.aborted)
+      })
     }
   })
   for (let count = 0; count < 3; count++) route.ws.post('work')

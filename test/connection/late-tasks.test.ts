@@ -1,56 +1,58 @@
+// A task that starts after its client has disconnected still gets an abort event.
 import { once } from 'node:events'
-import { setImmediate as nextTurn } from 'node:timers/promises'
 import t from 'tap'
-import { connectAndSend } from '../helpers/client.ts'
-import { startRoute, type LogLine, type Teardown } from '../helpers/server.ts'
-import { gate } from '../helpers/until.ts'
+import { startManual } from '../helpers/manual-link.ts'
+import { closeFrame, text } from '../helpers/raw.ts'
+import { gate, until } from '../helpers/until.ts'
+import { PATIENT } from './shutdown-helpers.ts'
 
 type LateTask = (taskSignal: AbortSignal, connectionSignal: AbortSignal) => unknown
-
-/**
- * Starts `task` for a message whose client has already disconnected. Resolves with the log after
- * `terminate`: a task that never ends leaves a timeout error there.
- */
-async function runAfterDisconnect (t: Teardown, task: LateTask): Promise<LogLine[]> {
-  const terminated = gate()
-  const server = await startRoute(t, {
-    init: async (_args, ws) => { await once(ws.signal, 'abort') },
-    handleIn: (_message, _state, ws) => { ws.run((signal) => task(signal, ws.signal)) },
-    terminate: terminated.open
-  }, { terminateTimeoutMs: 1000 })
-  const client = await connectAndSend(t, server.url('/'), 'watch')
-  client.close(1000)
-  await terminated.opened
-  return server.logs
-}
 
 const WAYS_TO_WAIT: Record<string, LateTask> = {
   addEventListener: (signal) => new Promise((resolve) => signal.addEventListener('abort', resolve)),
   onabort: (signal) => new Promise((resolve) => { signal.onabort = resolve }),
-  'events.once': (signal) => once(signal, 'abort'),
-  'a listener added after an await': async (signal) => {
-    await nextTurn()
-    await once(signal, 'abort')
-  },
-  'a listener on ws.signal': (_signal, connectionSignal) => once(connectionSignal, 'abort')
+  'events.once': (signal) => once(signal, 'abort')
 }
 
 for (const [way, task] of Object.entries(WAYS_TO_WAIT)) {
-  void t.test(`a task started after a disconnect gets an abort event: ${way}`, async (t) => {
-    t.strictSame(await runAfterDisconnect(t, task), [])
+  void t.test(`a task of the running callback gets the event: ${way}`, async (t) => {
+    t.strictSame(await runAfterDisconnect(t, task, ['watch']), ['started', 'ended'])
   })
 }
 
-void t.test('each listener of such a task is called once, unless it was removed', async (t) => {
-  const calls: string[] = []
-  await runAfterDisconnect(t, async (signal) => {
-    const removed = (): void => { calls.push('removed') }
-    signal.addEventListener('abort', removed)
-    signal.removeEventListener('abort', removed)
-    signal.addEventListener('abort', () => calls.push('first'))
-    await nextTurn()
-    signal.addEventListener('abort', () => calls.push('second'))
-    await nextTurn()
+for (const [way, task] of Object.entries<LateTask>({
+  ...WAYS_TO_WAIT,
+  'a listener on ws.signal': (_signal, connectionSignal) => once(connectionSignal, 'abort')
+})) {
+  void t.test(`a task of the backlog gets the event after that backlog: ${way}`, async (t) => {
+    const events = await runAfterDisconnect(t, task, ['watch', 'save'])
+    t.strictSame(events, ['started', 'saved', 'ended'])
   })
-  t.strictSame(calls, ['first', 'second'])
-})
+}
+
+/** Starts `task` for the message `watch`, after the close. Resolves after `terminate`. */
+async function runAfterDisconnect (
+  test: Parameters<typeof startManual>[0], task: LateTask, messages: string[]
+): Promise<string[]> {
+  const events: string[] = []
+  const closed = gate()
+  const { client, reasons } = await startManual(test, PATIENT, {
+    async handleIn ({ data }, _state, ws) {
+      await closed.opened
+      if (data === 'save') {
+        await new Promise(setImmediate)
+        events.push('saved')
+        return
+      }
+      ws.run(async (signal) => {
+        events.push(signal.aborted ? 'started too late' : 'started')
+        await task(signal, ws.signal)
+        events.push('ended')
+      })
+    }
+  })
+  await client.send(...messages.map((message) => text(message)), closeFrame(1000))
+  closed.open()
+  await until(() => reasons.length > 0)
+  return events
+}

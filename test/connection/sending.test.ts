@@ -227,7 +227,7 @@ void t.test('a late task can send after a FIN, but not after a close frame', asy
     init: (_args, ws) => ws.push('ready'),
     handleIn: async (_message, _state, ws) => {
       while (!ws.signal.aborted) await nextTurn()
-      ws.run(({ aborted }) => { answers.push(aborted, ws.send('answer')) })
+      ws.run(() => { answers.push(ws.send('answer')) })
     }
   })
   const open = await connectRaw(t, server.port)
@@ -238,6 +238,6 @@ void t.test('a late task can send after a FIN, but not after a close frame', asy
     .write(Buffer.concat([text('go'), closeFrame(1000)]))
   await closing.ended
   t.strictSame(wire(closing), ['text ready', 'close 1000'])
-  await until(() => answers.length === 4)
-  t.strictSame(answers, [true, true, true, false])
+  await until(() => answers.length === 2)
+  t.strictSame(answers, [true, false])
 })

@@ -117,10 +117,11 @@ void t.test('does not count an answer to ws.ask that crosses the close frame', a
   t.strictSame(logs.filter((entry) => 'messagesUnhandled' in entry), [])
 })
 
-test('a backlog that outlasts terminateTimeoutMs is not blamed on a callback', async (t, clock) => {
+test('a backlog that outlasts its time is not blamed on a callback', async (t, clock) => {
   const route = await new Recorder().start(t, {}, { handleIn: () => pause(900) })
   await route.send(...'abcdefghij')
   await route.sendClose()
+  route.ws.ref.close()
   await pass(clock, 5000)
   const entry = await route.closingEntry()
 
@@ -134,7 +135,7 @@ test('a callback that hangs is still blamed, and its backlog is counted', async 
   const route = await new Recorder().start(t, {}, { handleIn: () => pause(900) })
   await route.send('a', 'slow', 'b')
   await route.sendClose()
-  await pass(clock, 5000)
+  await pass(clock, 8500)
   await route.closingEntry()
   t.strictSame(
     route.warnings.map((entry) => entry.err?.code ?? entry['messagesUnhandled']),
@@ -146,10 +147,11 @@ for (const [count, expected] of [[2, 'FST_WEBSOCK_CALLBACK_TIMEOUT'], [9, undefi
   test(`the last of ${count} messages is blamed only without a backlog`, async (t, clock) => {
     const route = await new Recorder().start(t, {}, {
       guard () {},
-      handleIn: () => pause(count === 2 ? 3000 : 600)
+      handleIn: ({ data }) => pause(count === 2 && data === 'z' ? 6000 : 600)
     })
-    await route.send(...'a'.repeat(count))
+    await route.send(...'a'.repeat(count - 1), 'z')
     await route.sendClose()
+    route.ws.ref.close()
     await pass(clock, 5000)
     await route.closingEntry()
     t.strictSame(route.warnings.map(({ err }) => err?.code), [expected])

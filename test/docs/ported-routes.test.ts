@@ -196,7 +196,7 @@ for (const [ending, options, expected] of [
       client.close(1000)
       await client.closed
     }
-    await pass(clock, 5200)
+    await pass(clock, ending === 'shutdown' ? 5200 : 7700)
     written.open()
     await client.closed
     await turns()

@@ -1,5 +1,6 @@
 // Runs each statement of "Rejecting a client" in the security checklist.
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { FastifyReply, FastifyRequest, RouteOptions } from 'fastify'
 import t, { type Test } from 'tap'
@@ -37,8 +38,10 @@ async function start (t: Test, callbacks: UntypedRoute['websocketHandler'], opti
 }
 
 /** Resolves with whether a message is handled whose client closes right after sending it. */
-async function isHandled (t: Test, callbacks: UntypedRoute['websocketHandler']): Promise<boolean> {
-  const { url, handled, untilEnded } = await start(t, callbacks)
+async function isHandled (
+  t: Test, callbacks: UntypedRoute['websocketHandler'], options = {}
+): Promise<boolean> {
+  const { url, handled, untilEnded } = await start(t, callbacks, options)
   const client = await connectAndSend(t, url('/'), { n: 1 })
   client.close()
   await client.closed
@@ -46,7 +49,10 @@ async function isHandled (t: Test, callbacks: UntypedRoute['websocketHandler']):
   return handled.length > 0
 }
 
-const untilAborted = (signal: AbortSignal) => until(() => signal.aborted)
+const untilClosing = ({ server }: any) => until(() => {
+  const { opening, open } = server.websock.stats().routes['/'].connections
+  return opening + open === 0
+})
 
 // Hooks
 
@@ -100,11 +106,11 @@ const INITS: Record<string, readonly [check: Check, accepts: boolean]> = {
   'returns true': [() => true, false],
   'returns ws.push': [(ws) => ws.push({ error: 'unauthorized' }), true],
   'does not return its ws.stop': [(ws) => { ws.stop('normal', REJECTED) }, true],
-  'returns because the client has left': [({ signal }) => untilAborted(signal), true],
+  'returns after the client has left': [untilClosing, true],
   'catches the error of ws.ask': [(ws) => ws.ask({ event: 'token' }).catch(() => {}), true],
-  'throws after the client has left': [({ signal }) => untilAborted(signal).then(fail), false],
+  'throws after the client has left': [(ws) => untilClosing(ws).then(fail), false],
   'returns ws.stop because the client has left': [
-    (ws) => untilAborted(ws.signal).then(() => ws.stop('normal', REJECTED)), false
+    (ws) => untilClosing(ws).then(() => ws.stop('normal', REJECTED)), false
   ]
 }
 
@@ -113,6 +119,11 @@ for (const [name, [check, accepts]] of Object.entries(INITS)) {
     t.equal(await isHandled(t, { init: (_args, ws) => check(ws) }), accepts)
   })
 }
+
+void t.test('an init that returns because ws.signal is aborted rejects the client', async (t) => {
+  const init = async (_args: unknown, ws: any) => { await once(ws.signal, 'abort') }
+  t.equal(await isHandled(t, { init }, { terminateTimeoutMs: 20 }), false)
+})
 
 const GUARDS: Record<string, readonly [check: Check, accepts: boolean]> = {
   throws: [fail, false],
@@ -245,7 +256,7 @@ async function handledAfter (t: Test, kick: (ws: any, leave: () => Promise<void>
   await until(() => context !== undefined)
   async function leave (): Promise<void> {
     client.close()
-    await untilAborted(context.signal)
+    await untilClosing(context)
   }
   await kick(context, leave)
   await turns()

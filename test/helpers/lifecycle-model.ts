@@ -52,6 +52,8 @@ export class LifeModel {
 
   constructor (readonly shutdown: Shutdown) {}
 
+  get hasBacklog (): boolean { return this.#waiting.length > 0 }
+
   post (letter: MailboxItem): void {
     if (this.ended || this.#drains || (this.halfClosed && letter.kind === 'ping')) return
     this.#waiting.push(letter)

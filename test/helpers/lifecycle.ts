@@ -1,4 +1,5 @@
 import { setImmediate as turn, setTimeout as later } from 'node:timers/promises'
+import type { RouteStats } from '../../src/index.ts'
 import { INFO, LifeModel, TOKEN, type Op, type Script, type Shutdown } from './lifecycle-model.ts'
 import { closeFrame, connectRaw, frame, handshake, text, wire, type RawClient } from './raw.ts'
 import { startServer, type Handler, type Teardown, type TestServer } from './server.ts'
@@ -24,7 +25,7 @@ class Trace {
 
   /** The body of each callback. */
   call (kind: string, id: string, state: unknown, ws: any): any {
-    if (kind === 'info' && ws.signal.aborted) this.log.push('called after the end')
+    if (kind === 'info' && isClosing(ws)) this.log.push('called after the end')
     if (id === 'tick' || id.startsWith('barrier')) return
     this.log.push(`${kind} ${id}, state ${state ?? ''}`)
     const { async, infos, outcome } = this.scripts.get(id) ?? INFO
@@ -87,6 +88,12 @@ export class World {
       }
     }
   }
+}
+
+/** A world has one connection at a time that is not closing. */
+function isClosing (ws: any): boolean {
+  const routes: RouteStats[] = Object.values(ws.server.websock.stats().routes)
+  return routes.every(({ connections: { opening, open } }) => opening + open === 0)
 }
 
 function resultOf (outcome: string, id: string, ws: any): unknown {
@@ -163,14 +170,18 @@ class Life {
 
   /**
    * Waits until the last operation has taken effect. A pong proves that the server has read
-   * everything before it, and `signal` shows whether the connection is closing.
+   * everything before it, and the stats show whether the connection is closing.
    */
   async settle (): Promise<void> {
     this.model.turn()
     const has = (code: number, text = ''): Promise<unknown> => this.client.until((client) =>
       client.frames().some(({ opcode, payload }) => opcode === code && payload.includes(text)))
     if (this.model.ended) {
-      await until(() => this.trace.ws?.signal.aborted, 'the signal is aborted')
+      const { trace, model: { hasBacklog, running } } = this
+      await until(() => trace.ws !== undefined && isClosing(trace.ws), 'the connection closes')
+      // Behind a running callback, the pings of this method may be a backlog too.
+      if (running === undefined) await until(() => trace.ws.signal.aborted, 'the signal is aborted')
+      if (hasBacklog && trace.ws.signal.aborted) trace.log.push('aborted before the backlog')
       if (this.#open) await has(8)
     } else if (this.model.halfClosed) {
       // No pong can follow a close frame.
