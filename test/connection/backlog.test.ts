@@ -1,6 +1,8 @@
 // The messages of a client that has left are handled as long as they advance.
 import { once } from 'node:events'
+import { validatorCompiler } from 'fastify-type-provider-zod'
 import type { Test } from 'tap'
+import { z } from 'zod'
 import { connectManually } from '../helpers/manual-link.ts'
 import { closeFrame, text } from '../helpers/raw.ts'
 import { startUntyped, type UntypedRoute } from '../helpers/server.ts'
@@ -120,6 +122,18 @@ test('a message that is in its guard is a backlog', async (t, clock) => {
   t.strictSame((await outcome()).events, ['2000: saved', '2000: abort', '2000: terminate'])
 })
 
+test('a call that is in async validation is a backlog', async (t, clock) => {
+  let hasRun = false
+  const save = procedure.mutation({
+    input: z.number().refine(async () => await work(1_000).then(() => true)),
+    handler () { hasRun = true }
+  })
+  const { leave, outcome } = await start(t, clock, { guard () {}, procedures: { save } })
+  await leave({ $call: 'save', ref: 1, input: 1 })
+  t.strictSame((await outcome()).events, ['1000: abort', '1000: terminate'])
+  t.equal(hasRun, true)
+})
+
 const GIVING_UP: Record<string, UntypedRoute['websocketHandler']> = {
   init: { init: (_args, ws) => aborted(ws) },
   guard: { guard: (_message: unknown, _state: unknown, ws: unknown) => aborted(ws) }
@@ -193,6 +207,8 @@ async function start (
   const record = (event: string) => { events.push(`${performance.now() - startedAt}: ${event}`) }
   const { app, logs } = await startUntyped(t, {
     schema: { websocket: { receive: {}, send: {} } },
+    validatorCompiler: (route: any) =>
+      route.schema instanceof z.ZodType ? validatorCompiler(route) : () => true,
     websocketOptions,
     websocketHandler: {
       async handleIn (message) {

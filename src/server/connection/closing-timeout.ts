@@ -37,7 +37,7 @@ export class ClosingTimeout {
 
   advance (): void { this.#advancedAt = this.#loop.now() }
 
-  /** Leaves one timeout from now. A stall is noticed in half of it, so that the rest can be used. */
+  /** Leaves one timeout from now. A stall is noticed after half of it, while time is left. */
   limit (): void {
     this.#endWithin(this.#timeoutMs)
     this.#stallMs = Math.min(this.#stallMs, this.#halfMs)
