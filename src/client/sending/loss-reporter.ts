@@ -38,11 +38,10 @@ export class LossReporter {
     if (performance.now() - this.#warnedAt < WARNING_INTERVAL_MS) return
     this.#warnedAt = performance.now()
     // Deferred, so that it counts all messages of this disconnect.
-    this.#safeCall(async () => {
-      await Promise.resolve()
-      const counts = Object.entries(this.#counts).map(([name, count]) => `${count} ${name}`)
-      console.warn(`fastify-websock: messages may not have been handled (${counts.join(', ')}). ` +
-        'Set onDrop and onLost to receive them. This warning appears at most once a minute.')
+    void Promise.resolve().then(() => {
+      const text = 'fastify-websock: messages may not have been handled; set onDrop and onLost'
+      // eslint-disable-next-line no-console -- a client has no logger
+      console.warn(text, { ...this.#counts })
     })
   }
 }

@@ -16,7 +16,7 @@ export function buildAnnouncement (messageBytes: number): Buffer | undefined {
   return LONGEST_ANNOUNCEMENT.subarray(0, pings * PING_FRAME.length)
 }
 
-/** Returns false for most messages, which saves measuring a text. UTF-8 has up to 3 bytes a unit. */
+/** Returns false for most messages, without measuring. A UTF-16 unit needs up to 3 bytes. */
 export function mayNeedAnnouncement (payload: string | Uint8Array): boolean {
   return payload.length * 3 >= BYTES_PER_ANNOUNCED_PING
 }
