@@ -10,7 +10,6 @@ import { exactTest as test, type FrozenClock } from '../pubsub/frozen-clock.ts'
 
 const TASKS: Record<string, (ws: any, signal: AbortSignal) => Promise<unknown>> = {
   'closes in finally': (ws, signal) => once(signal, 'abort').finally(() => ws.close()),
-  'closes with its own code': (ws, signal) => once(signal, 'abort').then(() => ws.close(4000)),
   'closes in a listener' (ws, signal) {
     signal.addEventListener('abort', () => ws.close())
     return once(signal, 'abort')
@@ -38,6 +37,16 @@ for (const shutdownMessages of ['drop', 'finish'] as const) {
   }
 }
 
+for (const cause of ['a kick', 'an error']) {
+  test(`${cause} keeps its code if a task closes with its own`, async (t, clock) => {
+    const [close, frame, reason] = CAUSES[cause]!
+    const { ws, outcome } = await start(t, clock)
+    ws.run((signal: AbortSignal) => once(signal, 'abort').then(() => ws.close(4000)))
+    close(ws)
+    t.strictSame(await outcome(), [frame, reason])
+  })
+}
+
 test('a task that finishes before a shutdown aborts it keeps its code', async (t, clock) => {
   const { ws, outcome } = await start(t, clock)
   const finished = gate()
@@ -50,6 +59,7 @@ test('a task that finishes before a shutdown aborts it keeps its code', async (t
 
 const DECISIONS: Record<string, [close: (ws: any, client: any) => unknown, frame: string]> = {
   'a kick': [(ws) => ws.ref.close(), 'close 1000'],
+  'a ban by ws.close': [(ws) => ws.close(4403), 'close 4403'],
   'the stop of a message': [(_ws, client) => client.send(text('quit')), 'close 1000'],
   'the stop of an info with another code than 1000': [(ws) => ws.post(4001), 'close 4001']
 }

@@ -25,6 +25,18 @@ test('failed work is logged, and closes with 1011', async (t) => {
   t.strictSame(logs.map(({ err }) => err?.message), ['unavailable'])
 })
 
+test('in a finally, the line closes failed work with 1000, and hides its error', async (t) => {
+  const { client, logs } = await startTask(t, async (signal, ws) => {
+    try {
+      throw new Error('unavailable')
+    } finally {
+      await runCode(LAST_LINE, { signal, ws })
+    }
+  })
+  t.equal(await closeCodeOf(client), 1000)
+  t.strictSame(logs, [])
+})
+
 for (const shutdownMessages of ['drop', 'finish'] as const) {
   test(`a drain with '${shutdownMessages}' closes unfinished work with 1012`, async (t, clock) => {
     const work = (signal: AbortSignal) => once(signal, 'abort')
