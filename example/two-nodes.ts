@@ -22,9 +22,7 @@ async function startNode (port: number): Promise<void> {
   const engine = await openEngine(app, { ...process.env, PORT: '0' }, 2)
   await app.register(websock, {
     ...(engine === undefined ? {} : { engine }),
-    remoteGaps: true,
-    // With `handover` in the pages' clients, a graceful shutdown loses no message.
-    shutdownMessages: 'finish'
+    remoteGaps: true
   })
   await app.register(rooms, { hasHistory: hasHistory(engine) })
   await app.register(chat)

@@ -37,7 +37,6 @@ export const deviceGateway: FastifyPluginAsyncTypebox<GatewayOptions> = async (a
       maxMessageBytes: 32_768,
       heartbeatIntervalMs: 15_000,
       heartbeatTimeoutMs: 10_000,
-      shutdownMessages: 'finish',
       // The time to save a closing connection's backlog. Keep it below `drain.timeoutMs` (30 s).
       terminateTimeoutMs: 25_000
     },

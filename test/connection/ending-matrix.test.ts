@@ -173,7 +173,8 @@ async function start (t: Teardown, stream: Case['stream']): Promise<Running> {
 
 function flood (socket: Duplex): void {
   if (socket.destroyed || socket.writableEnded) return
-  if (socket.write(BURST)) setImmediate(flood, socket)
+  // A copy, because the server unmasks in place what a stream of injectWS passes to it.
+  if (socket.write(Buffer.from(BURST))) setImmediate(flood, socket)
   else socket.once('drain', () => flood(socket))
 }
 const BURST = Buffer.concat(Array.from({ length: 200 }, () => text('x')))

@@ -36,13 +36,13 @@ test('a client that has confirmed the handover gets all its replies', async (t, 
 test('counts what is left at the time limit, also if it was not read', async (t, clock) => {
   const options = { ...FINISH, maxMailboxLength: 2 }
   const route = await new Recorder().start(t, options, { handleIn: () => pause(1100) })
-  await route.send(...'abcdefghij')
-  const drained = route.drain()
+  await route.send(...'x'.repeat(60))
+  const drained = route.server.app.websock.drain({ timeoutMs: 100_000 })
   await pass(clock, 3300)
   await route.untilCloseFrame()
   route.write(...'klm')
   route.client.socket.end()
-  await pass(clock, 1700)
+  await pass(clock, 57_000)
   t.equal((await route.closingEntry())['messagesUnhandled'], 8)
   await clock.runUntilSettled(drained)
   t.strictSame(

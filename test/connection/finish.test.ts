@@ -149,7 +149,7 @@ void t.test('a compressed confirmation and the close frame pass an empty bucket'
 })
 
 for (const [why, options] of Object.entries({
-  'the route drops messages': PATIENT,
+  'the route drops messages': { ...FINISH, shutdownMessages: 'drop' } as const,
   'the token exceeds maxMessageBytes': { ...FINISH, maxMessageBytes: TOKEN.length - 1 }
 })) {
   void t.test(`sends no token if ${why}`, async (t) => {

@@ -137,7 +137,8 @@ void t.test('a guard method receives raw messages on a route without a schema', 
 void t.test('a close during a guard lets its message finish within the timeout', async (t) => {
   for (const [how, options, calls, end] of [
     ['peer', {}, ['say a', 'say b'], ['remote', 'first guarded a guarded b']],
-    ['server', {}, ['say a'], ['shutdown', 'first guarded a']],
+    ['server', {}, ['say a', 'say b'], ['shutdown', 'first guarded a guarded b']],
+    ['server', { shutdownMessages: 'drop' }, ['say a'], ['shutdown', 'first guarded a']],
     ['peer', { terminateTimeoutMs: 50 }, [], ['remote', 'first']]
   ] as const) {
     const [entered, released] = [gate(), gate()]

@@ -92,7 +92,7 @@ void t.test('app.close() lets short tasks finish and aborts endless ones', async
       else ws.run(() => opened.then(() => { ws.send('the end') }))
       return ws.push('ready')
     }
-  })
+  }, { shutdownMessages: 'drop' })
   const clients = await Promise.all(['answers', 'lives on', 'by ws.signal'].map(
     (task) => connect(t, server.url(`/?task=${task}`))
   ))

@@ -8,8 +8,10 @@ import { gate, until } from '../helpers/until.ts'
 import { test } from '../pubsub/frozen-clock.ts'
 import { pass, PATIENT, pause, Recorder } from './shutdown-helpers.ts'
 
+const DROP = { ...PATIENT, shutdownMessages: 'drop' } as const
+
 void t.test('a shutdown counts what was queued, arrived later or crossed its close', async (t) => {
-  const route = await new Recorder().start(t, PATIENT)
+  const route = await new Recorder().start(t, DROP)
   await route.send('slow', 'queued', 'queued')
   const drained = Promise.all([route.drain(), route.drain()])
   await route.send('later')
@@ -86,7 +88,7 @@ void t.test('counts calls, but not the control messages of procedures', async (t
   const save = createProcedure().mutation({ handler: () => saved.opened })
   const { app, logs, url } = await startServer(t, (app) => {
     app.get('/', { websocketHandler: { procedures: { save } } })
-  }, { websock: PATIENT })
+  }, { websock: DROP })
   const client = await connect(t, url('/'))
   client.send({ $call: 'save', ref: '1' })
   client.send({ $call: 'save', ref: '2', input: 'a text with $ack and $leave' })

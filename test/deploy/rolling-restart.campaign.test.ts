@@ -67,8 +67,10 @@ for (const [name, pattern] of Object.entries(PATTERNS)) {
     t.strictSame(result.warnings, [])
   })
 
-  void t.test(`${name}: without the options, losses are logged`, { ...testOptions }, async (t) => {
-    const result = await measure(t, { options: {}, drainsFirst: false, handover: false, pattern })
+  void t.test(`${name}: with 'drop', losses are logged`, { ...testOptions }, async (t) => {
+    const result = await measure(t, {
+      options: { shutdownMessages: 'drop' }, drainsFirst: false, handover: false, pattern
+    })
     expectLoggedLosses(t, result)
     const rejected = result.posts[503] ?? 0
     t.ok(rejected > 0, 'the measurement sees HTTP requests that get 503')

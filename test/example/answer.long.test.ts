@@ -18,7 +18,6 @@ function start (t: Teardown, model: Model): Promise<TestServer> {
   const folder = join(__dirname, '../../example/pages')
   return startPlugin(t, 'answer/answer', {
     options: { model },
-    websock: { shutdownMessages: 'finish' },
     prepare: (app) => app.register(loadPlugin('pages'), { folder })
   })
 }

@@ -84,7 +84,7 @@ function countTimers (): number {
 void t.test('the running callback and handleDrain finish before the close frame', async (t) => {
   for (const end of ['drain', 'close'] as const) {
     const timers = countTimers()
-    const server = await startSlow(t)
+    const server = await startSlow(t, { shutdownMessages: 'drop' })
     const client = await connect(t, server.url('/'))
     const [holds, all] = [once(server.events, 'holds'), server.app.websock.connections]
     for (const message of ['one', 'two', 'three']) client.send(message)

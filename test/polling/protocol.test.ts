@@ -154,7 +154,7 @@ void t.test('during a drain, probe and open fail, but poll and send work', async
   const connection = await RawConnection.open(http('/'))
   t.equal((await post(http('/'), 'probe')).status, 200)
   const closed = app.close()
-  await until(() => app.websock.stats().routes['/']?.connections.closing === 1)
+  await until(() => app.websock.stats().routes['/']?.messagesSent === 1)
   t.equal((await post(http('/'), 'probe')).status, 503)
   t.equal((await post(http('/'), 'open ')).status, 503)
   const answer = await connection.poll(0)

@@ -4,10 +4,15 @@ import { test } from '../pubsub/frozen-clock.ts'
 import { aborted, brief, procedure, start, statusError, type Peer } from './server.ts'
 
 /** Starts a server whose `drain` resolves once the shutdown of the connection has begun. */
-async function startDraining (t: Test, procedures: object, terminateTimeoutMs: number) {
+async function startDraining (
+  t: Test,
+  procedures: object,
+  terminateTimeoutMs: number,
+  shutdownMessages: 'drop' | 'finish' = 'finish'
+) {
   let isDraining = false
   const started = await start(t, procedures, {
-    options: { terminateTimeoutMs },
+    options: { terminateTimeoutMs, shutdownMessages },
     handler: { handleDrain () { isDraining = true } }
   })
   async function drain (): Promise<void> {
@@ -127,10 +132,10 @@ test('a query that fails because tasks were cancelled is left to its retry', asy
       ws.signal.throwIfAborted()
     }
   })
-  const { peer, drain, logs } = await startDraining(t, { get }, 5_000)
+  const { peer, drain, logs } = await startDraining(t, { get }, 5_000, 'drop')
   peer.call('get', 1)
   await drain()
-  await clock.advance(1_100)
+  await clock.advance(4_100)
   t.strictSame([await framesUntilClose(peer), logs], [[], []])
 })
 
