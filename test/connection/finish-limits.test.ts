@@ -279,7 +279,7 @@ for (const honoursSignal of [true, false]) {
     const calls = Array.from({ length: 10 }, (_, ref) => ({ $call: 'save', ref: String(ref) }))
     const client = await connectAndSend(t, url(`/?${TOKEN}`), ...calls)
     await until(() => app.websock.stats().routes['/']?.messagesReceived === 10)
-    const drained = app.websock.drain()
+    const drained = app.websock.drain({ timeoutMs: 5000 })
     client.send(await client.next())
     await pass(clock, 5000)
     await client.closed

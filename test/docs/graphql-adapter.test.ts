@@ -127,7 +127,7 @@ test('a shutdown ends a subscription with 1012, not as complete', async (t, list
   const { outcome } = client.run('subscription { news }')
   await until(() => events.listenerCount('news') === 1)
   const closed = app.close()
-  await pass(clock, 1100)
+  await pass(clock, 2600)
   t.strictSame(await outcome, [1012])
   await clock.runUntilSettled(closed)
   t.strictSame([events.listenerCount('news'), logs], [0, []])

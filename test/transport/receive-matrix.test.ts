@@ -72,15 +72,15 @@ const ENDINGS: Record<string, Ending> = {
     reason: { type: 'normal' },
     code: 4001
   },
-  'a shutdown': {
+  'a shutdown with \'drop\'': {
     start: ({ app }) => { void app.websock.drain() },
+    options: { shutdownMessages: 'drop' },
     handles: 'started',
     reason: { type: 'shutdown' },
     code: 1012
   },
-  'a shutdown with \'finish\'': {
+  'a shutdown': {
     start: ({ app }) => { void app.websock.drain() },
-    options: { shutdownMessages: 'finish' },
     handles: 'all',
     reason: { type: 'shutdown' },
     code: 1012
