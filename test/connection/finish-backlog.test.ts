@@ -115,7 +115,7 @@ for (const shutdownMessages of ['drop', 'finish'] as const) {
 
 test('an info that the shutdown aborts is no failure, but is the last', async (t, clock) => {
   const cleanedUp = gate()
-  const infos: string[] = []
+  const infos: unknown[] = []
   const route = await new Recorder().start(t, {}, {
     handleInfo (info, _state, ws) {
       infos.push(info)

@@ -80,12 +80,12 @@ for (const [name, pattern] of Object.entries(PATTERNS)) {
   })
 }
 
-void t.test('a backlog that outlasts terminateTimeoutMs is logged', {
+void t.test('a backlog that outlasts drain.timeoutMs is logged', {
   ...testOptions
 }, async (t) => {
   // Each burst takes 1.5 s of the 2 s until the next one.
   const result = await measure(t, {
-    options: { shutdownMessages: 'finish', terminateTimeoutMs: 500 },
+    options: { drain: { timeoutMs: 500 } },
     writeMs: 30,
     drainsFirst: true,
     handover: true,
