@@ -67,8 +67,10 @@ for (const [name, pattern] of Object.entries(PATTERNS)) {
     t.strictSame(result.warnings, [])
   })
 
-  void t.test(`${name}: without the options, losses are logged`, { ...testOptions }, async (t) => {
-    const result = await measure(t, { options: {}, drainsFirst: false, handover: false, pattern })
+  void t.test(`${name}: with 'drop', losses are logged`, { ...testOptions }, async (t) => {
+    const result = await measure(t, {
+      options: { shutdownMessages: 'drop' }, drainsFirst: false, handover: false, pattern
+    })
     expectLoggedLosses(t, result)
     const rejected = result.posts[503] ?? 0
     t.ok(rejected > 0, 'the measurement sees HTTP requests that get 503')
@@ -78,12 +80,12 @@ for (const [name, pattern] of Object.entries(PATTERNS)) {
   })
 }
 
-void t.test('a backlog that outlasts terminateTimeoutMs is logged', {
+void t.test('a backlog that outlasts drain.timeoutMs is logged', {
   ...testOptions
 }, async (t) => {
   // Each burst takes 1.5 s of the 2 s until the next one.
   const result = await measure(t, {
-    options: { shutdownMessages: 'finish', terminateTimeoutMs: 500 },
+    options: { drain: { timeoutMs: 500 } },
     writeMs: 30,
     drainsFirst: true,
     handover: true,

@@ -1,7 +1,7 @@
 import { StallAwareTimeout, type EventLoop } from '../event-loop.ts'
 
 /** How long a backlog that advances may take, unless `terminateTimeoutMs` is longer. */
-const MAX_BACKLOG_MS = 60_000
+export const MAX_BACKLOG_MS = 60_000
 
 export interface ClosingListener {
   /** Called at least once in each half of `terminateTimeoutMs`, until the time is up. */
