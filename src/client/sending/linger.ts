@@ -25,11 +25,12 @@ export function canLinger ({ code, reason }: ConnectionEnd): boolean {
  * client says goodbye in a text frame, which the server treats like a close frame.
  */
 export function linger (socket: Socket, ledger: Ledger, end: ConnectionEnd): void {
-  const finish = (): void => {
+  // The server's close shows whether a message was invalid.
+  const finish = (cause = end): void => {
     clearTimeout(timer)
     socket.onmessage = socket.onclose = () => {}
     if (!ledger.hasReceipts) ledger.forget()
-    for (const [message, reason] of ledger.end(end)) {
+    for (const [message, reason] of ledger.end(cause)) {
       // Closing has rejected the requests.
       if (message.expectsResponse) continue
       if (reason) message.lose?.(reason, end)
