@@ -1,0 +1,120 @@
+import type { Teardown } from '../helpers/server.ts'
+import { gate, turns, until } from '../helpers/until.ts'
+import { test, type FrozenClock } from '../pubsub/frozen-clock.ts'
+import { Sender, settle, start } from './sender.ts'
+import { Site, type SiteSpec } from './site.ts'
+
+/** Half of the default `terminateTimeoutMs`. */
+const HALF_TIME_MS = 2500
+const LOGIN = 100
+
+async function passHalfTime (clock: FrozenClock): Promise<void> {
+  await clock.advance(HALF_TIME_MS)
+  // The server's timeout ends with a timer of 0 ms, which is real, and fires before this one.
+  await new Promise((resolve) => { setTimeout(resolve, 0) })
+}
+
+/** Starts a deploy while job 1 is running and job 2 is queued. Job 3 arrives during the drain. */
+async function deployWithBacklog (t: Teardown, hasOnOpen: boolean, spec: SiteSpec = {}) {
+  const save = gate()
+  const site = await Site.start(t, { ...spec, script: { 1: () => save.opened } })
+  const sender: Sender = new Sender(t, site, hasOnOpen ? { onOpen: () => sender.send(LOGIN) } : {})
+  const untilReceived = (jobs: number): Promise<void> => site.untilReceived(jobs + Number(hasOnOpen))
+  await sender.untilOpen()
+  sender.send(1, 2)
+  await untilReceived(2)
+  await site.deploy()
+  await turns()
+  sender.send(3)
+  await untilReceived(3)
+  return { site, sender, save, untilReceived }
+}
+
+test('a shutdown finishes the queue, and hands back what arrives later', async (t) => {
+  const { site, sender, save } = await deployWithBacklog(t, false)
+  save.open()
+
+  t.strictSame(await sender.finish(), {
+    runs: [[1, 2], [3]], dropped: [], lost: [], ends: ['1012']
+  })
+  t.equal(await site.countUnhandled(), 0)
+})
+
+test('after half of terminateTimeoutMs, it hands back the queue too', async (t, clock) => {
+  const { site, sender, save } = await deployWithBacklog(t, false)
+  await passHalfTime(clock)
+  save.open()
+
+  t.strictSame(await sender.finish(), {
+    runs: [[1], [2, 3]], dropped: [], lost: [], ends: ['1012']
+  })
+  t.equal(await site.countUnhandled(), 0)
+})
+
+test('for a client with onOpen, it handles all that arrives in the first half', async (t, clock) => {
+  const { site, sender, save, untilReceived } = await deployWithBacklog(t, true)
+  await passHalfTime(clock)
+  sender.send(4)
+  await untilReceived(4)
+  save.open()
+
+  t.strictSame(await sender.finish(), {
+    runs: [[LOGIN, 1, 2, 3], [LOGIN, 4]], dropped: [], lost: [], ends: ['1012']
+  })
+  t.equal(await site.countUnhandled(), 0)
+})
+
+test("with shutdownMessages: 'drop', it hands back all but the running message", async (t) => {
+  const { site, sender, save } =
+    await deployWithBacklog(t, false, { options: { shutdownMessages: 'drop' } })
+  save.open()
+
+  t.strictSame(await sender.finish(), {
+    runs: [[1], [2, 3]], dropped: [], lost: [], ends: ['1012']
+  })
+  t.equal(await site.countUnhandled(), 0)
+})
+
+test('a callback that outlasts the shutdown is unconfirmed', async (t, clock) => {
+  const { sender, save } = await deployWithBacklog(t, false)
+  await passHalfTime(clock)
+  await passHalfTime(clock)
+
+  t.strictSame(await sender.finish(), {
+    runs: [[1], [2, 3]], dropped: [], lost: [[1, 'unconfirmed']], ends: ['1012']
+  })
+  save.open()
+})
+
+test('the old node handles all messages of a client that closes during the drain', async (t) => {
+  const { site, sender, save } = await deployWithBacklog(t, false)
+  sender.close()
+  await turns()
+  save.open()
+
+  t.strictSame(await sender.finish(), { runs: [[1, 2, 3]], dropped: [], lost: [], ends: [] })
+  t.equal(await site.countUnhandled(), 0)
+})
+
+test('it does so too for a client whose link is reset', async (t) => {
+  const { site, sender, save } = await deployWithBacklog(t, false)
+  sender.socket.terminate()
+  await until(() => site.runs.length === 2)
+  save.open()
+  await until(() => site.runs[0]!.length === 3)
+
+  t.strictSame(site.runs, [[1, 2, 3], []])
+  t.strictSame(sender.lost, [[1, 'unconfirmed'], [2, 'unconfirmed'], [3, 'unconfirmed']])
+})
+
+test('a call that crosses the close frame is answered by the next node', async (t) => {
+  const { site, sender } = await start(t)
+  sender.socket.pause()
+  await site.deploy()
+  await until(() => site.connections[0]!.signal.aborted)
+  const call = settle(sender.api.save({ n: 1 }))
+  sender.socket.resume()
+
+  t.equal(await call, 1)
+  t.strictSame(site.runs, [[], [1]])
+})
