@@ -1,0 +1,142 @@
+// When the client asks for receipts, what it keeps until then, and when it gives up on a link.
+import { replace } from '../client/simulation.ts'
+import type { Teardown } from '../helpers/server.ts'
+import { gate, turns, until } from '../helpers/until.ts'
+import { test } from '../pubsub/frozen-clock.ts'
+import { range, start, type Sender } from './sender.ts'
+
+/** What the client counts for an unconfirmed message, besides its payload. */
+const OVERHEAD_BYTES = 64
+/** 160 kbit/s. */
+const BYTES_PER_MS = 20
+
+/** A job whose JSON has this many bytes. */
+function sized (n: number, bytes: number): { n: number, text: string } {
+  return { n, text: 'x'.repeat(bytes - JSON.stringify({ n, text: '' }).length) }
+}
+
+/** Returns an array that collects the time of each request for a receipt, from now. */
+function watchRequests (t: Teardown, { socket }: Sender): number[] {
+  const times: number[] = []
+  const startedAt = performance.now()
+  const send = socket.send.bind(socket)
+  replace(t, socket, 'send', (data: string) => {
+    if (/^websock-handover=\w+$/.test(data)) times.push(performance.now() - startedAt)
+    send(data)
+  })
+  return times
+}
+
+test('asks for one receipt, 1 s after the first of some messages', async (t, clock) => {
+  const { sender } = await start(t, {}, { ping: false })
+  const requests = watchRequests(t, sender)
+  sender.send(1)
+  await clock.advance(500)
+  sender.send(2)
+  await clock.advance(5000)
+
+  t.strictSame(requests, [1000])
+})
+
+test('asks for none for a call that was answered', async (t, clock) => {
+  const { sender } = await start(t, {}, { ping: false })
+  const requests = watchRequests(t, sender)
+  await sender.api.save({ n: 1 })
+  await clock.advance(5000)
+
+  t.strictSame(requests, [])
+})
+
+test('during an upload, it asks only after 10 s', async (t, clock) => {
+  const { sender } = await start(t, {}, { ping: false })
+  const requests = watchRequests(t, sender)
+  for (const n of range(1, 21)) {
+    sender.send(sized(n, 25_000))
+    await clock.advance(500)
+  }
+
+  t.strictSame(requests, [10_000])
+})
+
+test('refuses messages while more than maxBufferedBytes is unconfirmed', async (t) => {
+  const save = gate()
+  const { site, sender } = await start(t, { script: { 1: () => save.opened } }, {
+    maxBufferedBytes: 3 * (100 + OVERHEAD_BYTES)
+  })
+  const firstReceipt = sender.nextFrame()
+  t.strictSame(sender.send(...range(1, 5).map((n) => sized(n, 100))), [
+    'sent', 'sent', 'sent', 'sent', 'refused'
+  ])
+  await firstReceipt
+  t.strictSame(sender.send(6), ['refused'])
+  const secondReceipt = sender.nextFrame()
+  save.open()
+  await secondReceipt
+
+  t.strictSame(sender.send(7), ['sent'])
+  t.strictSame((await sender.finish()).runs, [[1, 2, 3, 4, 7]])
+  t.strictSame(site.warnings, [])
+})
+
+test('a fast sender gets its receipts before it reaches that limit', async (t) => {
+  const { site, sender } = await start(t, {}, { maxBufferedBytes: 100_000 })
+  const results = new Set<string>()
+  for (const n of range(1, 100)) {
+    const receipt = n % 3 === 0 ? sender.nextFrame() : undefined
+    results.add(sender.send(sized(n, 10_000))[0]!)
+    await site.untilReceived(n)
+    await receipt
+  }
+
+  t.strictSame([...results], ['sent'])
+})
+
+test('notices a dead link within 30 s', async (t, clock) => {
+  const { sender } = await start(t)
+  await turns()
+  sender.socket.pause()
+  sender.send(1)
+
+  await clock.advance(29_000)
+  t.strictSame(sender.ends, [])
+  await clock.advance(1000)
+  t.strictSame([sender.ends, sender.lost], [['1006 no answer'], [[1, 'unconfirmed']]])
+})
+
+test('adds the time that unconfirmed bytes need at 160 kbit/s', async (t, clock) => {
+  const uploadMs = 10_000
+  const { sender } = await start(t)
+  await turns()
+  sender.socket.pause()
+  sender.send(sized(1, uploadMs * BYTES_PER_MS))
+
+  await clock.advance(29_000 + uploadMs)
+  t.strictSame(sender.ends, [])
+  await clock.advance(1000)
+  t.strictSame(sender.ends, ['1006 no answer'])
+})
+
+test('pings a silent route every 10 s, although its callback is busy', async (t, clock) => {
+  const save = gate()
+  const { site, sender } = await start(t, { script: { 1: () => save.opened } })
+  const call = sender.api.save({ n: 1 }, { timeoutMs: Infinity })
+  await until(() => site.runs[0]!.length === 1)
+  const requests = watchRequests(t, sender)
+  for (const ms of [1000, 10_000, 10_000, 10_000, 10_000]) {
+    const receipt = sender.nextFrame()
+    await clock.advance(ms)
+    await receipt
+  }
+  save.open()
+
+  t.equal(await call, 1)
+  t.strictSame([requests.length, sender.ends], [5, []])
+})
+
+test('with ping: false, it keeps a dead link', async (t, clock) => {
+  const { sender } = await start(t, { options: { heartbeatIntervalMs: 0 } }, { ping: false })
+  sender.socket.pause()
+  await clock.advance(120_000)
+
+  t.strictSame(sender.ends, [])
+})
