@@ -17,8 +17,6 @@ interface State {
   document: number
 }
 
-const HOUR_MS = 3_600_000
-
 /** Starts a node whose route does what each task says, and records that in its device. */
 export function startNode (t: Teardown, world: World): Promise<TestServer> {
   const websocketHandler = {
@@ -51,8 +49,7 @@ export function startNode (t: Teardown, world: World): Promise<TestServer> {
       maxMessageBytes: MAX_MESSAGE_BYTES,
       // The clock runs ahead of a slow machine's sockets.
       heartbeatIntervalMs: 0,
-      closeTimeoutMs: HOUR_MS,
-      drain: { timeoutMs: HOUR_MS }
+      closeTimeoutMs: 20_000
     }
   })
 }
