@@ -82,6 +82,7 @@ test('a fast sender gets its receipts before it reaches that limit', async (t) =
   const { site, sender } = await start(t, {}, { maxBufferedBytes: 100_000 })
   const results = new Set<string>()
   for (const n of range(1, 100)) {
+    // Three messages exceed a quarter of the limit.
     const receipt = n % 3 === 0 ? sender.nextFrame() : undefined
     results.add(sender.send(sized(n, 10_000))[0]!)
     await site.untilReceived(n)
@@ -131,6 +132,23 @@ test('pings a silent route every 10 s, although its callback is busy', async (t,
 
   t.equal(await call, 1)
   t.strictSame([requests.length, sender.ends], [5, []])
+})
+
+test('keeps a connection whose server has paused reading', async (t, clock) => {
+  const save = gate()
+  const { site, sender } = await start(t, {
+    script: { 1: () => save.opened }, options: { maxMailboxLength: 1, callbackTimeoutMs: 0 }
+  })
+  sender.send(1, 2)
+  await site.untilReceived(2)
+  for (let pings = 0; pings < 4; pings++) {
+    const ping = sender.nextFrame()
+    await clock.runUntilSettled(ping)
+    t.equal(await ping, '\x80')
+  }
+  save.open()
+
+  t.strictSame(await sender.finish(), { runs: [[1, 2]], dropped: [], lost: [], ends: [] })
 })
 
 test('with ping: false, it keeps a dead link', async (t, clock) => {
