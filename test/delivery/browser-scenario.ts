@@ -67,6 +67,7 @@ export async function sendThroughFaults (t: Test, openTab: OpenTab): Promise<voi
 
 async function servePage (t: Test): Promise<string> {
   const { app } = buildApp(t, { fastify: { forceCloseConnections: true } })
-  app.get('/', (_request, reply) => reply.type('text/html').send(`<script>${SCRIPT}</script>`))
+  const html = `<!doctype html><meta charset="utf-8"><script>${SCRIPT}</script>`
+  app.get('/', (_request, reply) => reply.type('text/html').send(html))
   return (await listen(app)).http('/')
 }

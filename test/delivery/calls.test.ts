@@ -2,7 +2,7 @@ import { readStream, ReplyError } from '../../src/client/index.ts'
 import { gate, until } from '../helpers/until.ts'
 import { test } from '../pubsub/frozen-clock.ts'
 import { settle, start } from './sender.ts'
-import { crash, INVALID, type Context, type Job } from './site.ts'
+import { confirm, crash, INVALID, type Context, type Job } from './site.ts'
 
 const LOST = { code: 'lost', sent: true }
 
@@ -47,8 +47,11 @@ test('after a final code, a call that never began rejects as not sent', async (t
   t.strictSame(await sender.finish(), { runs: [[1]], dropped: [], lost: [], ends: ['4403'] })
 })
 
-for (const [retry, result, runs] of [[false, LOST, [[1], [2]]], [true, 1, [[1], [1, 2]]]] as const) {
-  test(`a call that has begun runs again only with retry: ${retry}`, async (t) => {
+for (const { retry, result, runs } of [
+  { retry: false, result: LOST, runs: [[1], [2]] },
+  { retry: true, result: 1, runs: [[1], [1, 2]] }
+]) {
+  test(`a begun call ${retry ? 'runs again with' : 'rejects without'} retry`, async (t) => {
     const save = gate()
     const { site, sender } = await start(t, { script: { 1: () => save.opened } })
     const calls = [sender.api.save({ n: 1 }, { retry }), sender.api.save({ n: 2 })].map(settle)
@@ -73,6 +76,20 @@ test('a stream that has begun is not resent', async (t) => {
   load.open()
   sender.send(2)
   t.strictSame((await sender.finish()).runs, [[1], [2]])
+})
+
+test('a concurrent call that waits for a slot counts as begun', async (t) => {
+  const load = gate()
+  const { site, sender } = await start(t, {
+    script: { 1: () => load.opened }, options: { maxConcurrentCalls: 1 }
+  })
+  const streams = [1, 2].map((n) => settle(readAll(readStream(sender.api.watch, { n }))))
+  await site.untilReceived(2)
+  site.connections[0]!.ref.close(1012)
+
+  t.strictSame(await Promise.all(streams), [LOST, LOST])
+  t.strictSame(site.runs.flat(), [1])
+  load.open()
 })
 
 const CULPRITS = {
@@ -121,7 +138,7 @@ test('after a reset, a call in flight rejects as sent, and one with retry is res
 
 test('an answer that client.send has sent out of turn is not resent', async (t) => {
   const { sender } = await start(t, {
-    script: { 1: (ws) => ws.ask((ref) => JSON.stringify({ event: 'confirm', ref })).then(crash) }
+    script: { 1: (ws) => ws.ask(confirm).then(crash) }
   })
   sender.client.on('confirm', ({ ref }) => {
     sender.client.send({ n: 3, ref })
@@ -136,8 +153,8 @@ test('an answer that client.send has sent out of turn is not resent', async (t) 
 
 test('an answer to an idle connection is confirmed like a message', async (t) => {
   const { site, sender } = await start(t)
-  sender.client.on('confirm', ({ ref }) => sender.client.send({ n: 1, ref }))
-  await site.connections[0]!.ref.ask((ref) => JSON.stringify({ event: 'confirm', ref }))
+  sender.client.on('confirm', ({ ref }) => { sender.client.send({ n: 1, ref }) })
+  await site.connections[0]!.ref.ask(confirm)
 
   t.strictSame(await sender.finish(), { runs: [[]], dropped: [], lost: [], ends: [] })
 })
@@ -145,7 +162,7 @@ test('an answer to an idle connection is confirmed like a message', async (t) =>
 test('the answers of client.answer and text pings do not shift the numbers', async (t) => {
   const { site, sender } = await start(t, { script: { 2: crash } }, { ping: true })
   sender.client.answer('confirm', () => ({ n: 0 }))
-  await site.connections[0]!.ref.ask((ref) => JSON.stringify({ event: 'confirm', ref }))
+  await site.connections[0]!.ref.ask(confirm)
   sender.client.wake()
   t.equal(await sender.nextFrame(), '\x80')
   sender.send(1, 2, 3)

@@ -15,7 +15,9 @@ test('the state changes immediately, and the socket stays open for the backlog',
   })
   sender.send(1, 2, 3)
   sender.close(4000, 'end of shift')
-  t.strictSame(sender.client.getSnapshot(), { status: 'closed', code: 4000, reason: 'end of shift' })
+  t.strictSame(sender.client.getSnapshot(), {
+    status: 'closed', code: 4000, reason: 'end of shift'
+  })
   t.strictSame(sender.send(4), ['refused'])
   await until(() => site.runs[0]!.length === 1)
   await turns()

@@ -5,6 +5,7 @@ import { range, start } from './sender.ts'
 import { crash, INVALID, type Context, type Job, type SiteSpec } from './site.ts'
 
 const MISMATCH = '1008 message does not match'
+const LARGE = 'x'.repeat(2000)
 
 const FAILURES: Record<string, (ws: Context) => unknown> = {
   throws: crash,
@@ -98,10 +99,12 @@ test('a message that the guard answers itself counts as handled', async (t) => {
 
 const REJECTIONS: Record<string, { text: unknown, spec: SiteSpec, end: string }> = {
   'does not match the schema': { text: INVALID, spec: {}, end: MISMATCH },
-  'cannot be decoded': { text: [[[[]]]], spec: { options: { maxMessageDepth: 2 } }, end: '1007' },
-  'is too big': { text: 'x'.repeat(2000), spec: { options: { maxMessageBytes: 1000 } }, end: '1009' },
+  'cannot be decoded': {
+    text: [[[]]], spec: { options: { maxMessageDepth: 2 } }, end: '1007 message cannot be decoded'
+  },
+  'is too big': { text: LARGE, spec: { options: { maxMessageBytes: 1000 } }, end: '1009' },
   'exceeds rateLimit.bytes by itself': {
-    text: 'x'.repeat(2000), spec: { options: { rateLimit: { bytes: 1000 } } }, end: '1008 rate limit'
+    text: LARGE, spec: { options: { rateLimit: { bytes: 1000 } } }, end: '1008 rate limit'
   }
 }
 
@@ -109,11 +112,10 @@ for (const [name, { text, spec, end }] of Object.entries(REJECTIONS)) {
   test(`reports a message that ${name}, and reconnects for the rest`, async (t) => {
     const { sender } = await start(t, spec)
     sender.send(1, { n: 2, text }, 3)
-    await until(() => sender.ends.length === 1)
 
-    const { ends, ...outcome } = await sender.finish()
-    t.strictSame(outcome, { runs: [[1], [3]], dropped: [], lost: [[2, 'invalid']] })
-    t.strictSame(ends.map((one) => one.slice(0, end.length)), [end])
+    t.strictSame(await sender.finish(), {
+      runs: [[1], [3]], dropped: [], lost: [[2, 'invalid']], ends: [end]
+    })
   })
 }
 
@@ -122,10 +124,11 @@ test('resends the queued messages that precede an oversized one', async (t) => {
   const { sender } = await start(t, {
     script: { 1: () => save.opened }, options: { maxMessageBytes: 1000 }
   })
-  sender.send(1, 2, { n: 3, text: 'x'.repeat(2000) }, 4)
+  sender.send(1, 2, { n: 3, text: LARGE }, 4)
 
-  t.hasStrict(await sender.finish(), { runs: [[1], [2, 4]] })
-  t.strictSame([sender.dropped, sender.lost], [[], [[1, 'unconfirmed'], [3, 'invalid']]])
+  t.strictSame(await sender.finish(), {
+    runs: [[1], [2, 4]], dropped: [], lost: [[1, 'unconfirmed'], [3, 'invalid']], ends: ['1009']
+  })
   save.open()
 })
 

@@ -1,10 +1,10 @@
 // Receipts with other codecs, with compression, and over long polling.
 import { decode, encode } from '@msgpack/msgpack'
-import t from 'tap'
 import type { Codec } from '../../src/client/index.ts'
 import { PollingWebSocket } from '../../src/client/polling/index.ts'
 import type { WebsockOptions } from '../../src/index.ts'
 import { gate, until } from '../helpers/until.ts'
+import { test } from '../pubsub/frozen-clock.ts'
 import { start, type Options } from './sender.ts'
 import { crash, INVALID } from './site.ts'
 
@@ -36,7 +36,7 @@ const FORMATS: Record<string, { server: WebsockOptions, client?: Options, text?:
 }
 
 for (const [name, { server, client, text }] of Object.entries(FORMATS)) {
-  void t.test(`${name}: a failure, an invalid message, a deploy and a close`, async (t) => {
+  test(`${name}: a failure, an invalid message, a deploy and a close`, async (t) => {
     const errors: unknown[] = []
     const save = gate()
     const { site, sender } = await start(t, {
@@ -64,7 +64,7 @@ for (const [name, { server, client, text }] of Object.entries(FORMATS)) {
   })
 }
 
-void t.test('a small maxMessageBytes still rejects a message below the size of a signal', async (t) => {
+test('a tiny maxMessageBytes still applies to messages, to the byte', async (t) => {
   const { sender } = await start(t, { options: { maxMessageBytes: 20 } })
   sender.send({ n: 1, text: 'abc' }, { n: 2, text: 'abcd' }, 3)
 
@@ -72,7 +72,7 @@ void t.test('a small maxMessageBytes still rejects a message below the size of a
   t.strictSame({ runs, dropped, lost }, { runs: [[1], [3]], dropped: [], lost: [[2, 'invalid']] })
 })
 
-void t.test('reports a compressed message that inflates above maxMessageBytes', async (t) => {
+test('reports a compressed message that inflates above maxMessageBytes', async (t) => {
   const { sender } = await start(t, { options: { compress: true, maxMessageBytes: 2000 } })
   t.equal(sender.socket.extensions, 'permessage-deflate')
   sender.send(1, { n: 2, text: 'x'.repeat(5000) }, 3)
@@ -84,7 +84,7 @@ void t.test('reports a compressed message that inflates above maxMessageBytes', 
 for (const [reason, middle, first] of [
   ['failed', { n: 4 }, [1, 2, 3, 4]], ['invalid', { n: 4, text: INVALID }, [1, 2, 3]]
 ] as const) {
-  void t.test(`a batch is one unit, which is reported as ${reason} for one part`, async (t) => {
+  test(`a batch is one unit, which is reported as ${reason} for one part`, async (t) => {
     const lost: unknown[] = []
     const { sender } = await start(t, { script: { 4: crash }, options: { codec: lines } }, {
       codec: lines, onLost: (...report) => lost.push(report)
@@ -100,7 +100,7 @@ for (const [reason, middle, first] of [
   })
 }
 
-void t.test('a batch that a kick interrupts is unconfirmed, and not resent', async (t) => {
+test('a batch that a kick interrupts is unconfirmed, and not resent', async (t) => {
   const lost: unknown[] = []
   const { sender } = await start(t, {
     script: { 1: (ws) => { ws.ref.close(1012) } }, options: { codec: lines }
@@ -112,7 +112,7 @@ void t.test('a batch that a kick interrupts is unconfirmed, and not resent', asy
   t.strictSame(lost, [[[{ n: 1 }, { n: 2 }], 'unconfirmed']])
 })
 
-void t.test('a batch whose first part stops normally is not confirmed', async (t) => {
+test('a batch whose first part stops normally is not confirmed', async (t) => {
   const lost: unknown[] = []
   const { sender } = await start(t, {
     script: { 1: (ws) => ws.stop('restart') }, options: { codec: lines }
@@ -124,7 +124,7 @@ void t.test('a batch whose first part stops normally is not confirmed', async (t
   t.strictSame(lost, [[[{ n: 1 }, { n: 2 }], 'unconfirmed']])
 })
 
-void t.test('an empty batch is not reported', async (t) => {
+test('an empty batch is not reported', async (t) => {
   const { sender } = await start(t, { options: { codec: lines } }, { codec: lines })
   sender.send(1)
   sender.client.send([])

@@ -2,7 +2,7 @@ import type { Random } from '../helpers/random.ts'
 import { addUntyped, startServer, type Teardown, type TestServer } from '../helpers/server.ts'
 import { procedure } from '../procedures/server.ts'
 import { MAX_MESSAGE_BYTES, type Device, type Task } from './model-device.ts'
-import { crash, JOB, type Context } from './site.ts'
+import { confirm, crash, JOB, type Context } from './site.ts'
 
 /** What the nodes of a round share. */
 export interface World {
@@ -66,7 +66,7 @@ function handle (task: Task, { device, document }: State, ws?: Context): unknown
   }
   if (task.asks !== true) return after(task.ms ?? 0, finish)
   // The question is optional, so the task also finishes if a close rejects it.
-  return ws?.ask((ref) => JSON.stringify({ event: 'confirm', ref })).then(finish, finish)
+  return ws?.ask(confirm).then(finish, finish)
 }
 
 /** Calls `action` synchronously for 0. */

@@ -99,7 +99,7 @@ test('an eviction by queue.policy causes no warning', async (t) => {
   await until(() => !sender.hasSocket)
 })
 
-/** Sends the jobs, of which the even ones fail. Returns the count of failures at each disconnect. */
+/** Sends the jobs, of which the even ones fail. Returns `attempts` at each disconnect. */
 async function countAttempts (t: Teardown, jobs: number[], login?: number): Promise<number[]> {
   const attempts: number[] = []
   const giveUp = (failure: Failure): boolean => {

@@ -8,7 +8,7 @@ import type { Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 import { Site, type Job, type SiteSpec } from './site.ts'
 
-interface Contract { send: any, receive: any, Procedures: any }
+interface Contract { send: any, receive: Job & { event: string }, Procedures: any }
 export type Options = ClientOptions<Contract, 'event', 'ref'>
 
 export interface Outcome {
@@ -57,7 +57,8 @@ export class Sender {
     })
     this.api = createApi(this.client)
     this.client.subscribe((state) => {
-      if ('code' in state && !this.#isClosing) this.ends.push(`${state.code} ${state.reason}`.trim())
+      if (this.#isClosing || !('code' in state)) return
+      this.ends.push(`${state.code} ${state.reason}`.trim())
     })
     t.teardown(() => {
       this.close()

@@ -19,7 +19,8 @@ async function deployWithBacklog (t: Teardown, hasOnOpen: boolean, spec: SiteSpe
   const save = gate()
   const site = await Site.start(t, { ...spec, script: { 1: () => save.opened } })
   const sender: Sender = new Sender(t, site, hasOnOpen ? { onOpen: () => sender.send(LOGIN) } : {})
-  const untilReceived = (jobs: number): Promise<void> => site.untilReceived(jobs + Number(hasOnOpen))
+  const untilReceived = (jobs: number): Promise<void> =>
+    site.untilReceived(jobs + Number(hasOnOpen))
   await sender.untilOpen()
   sender.send(1, 2)
   await untilReceived(2)
@@ -51,7 +52,7 @@ test('after half of terminateTimeoutMs, it hands back the queue too', async (t, 
   t.equal(await site.countUnhandled(), 0)
 })
 
-test('for a client with onOpen, it handles all that arrives in the first half', async (t, clock) => {
+test('with onOpen, it handles all that arrives in the first half', async (t, clock) => {
   const { site, sender, save, untilReceived } = await deployWithBacklog(t, true)
   await passHalfTime(clock)
   sender.send(4)

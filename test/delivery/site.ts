@@ -34,6 +34,11 @@ export const JOB = {
 /** A `text` that fails the schema. */
 export const INVALID = { not: 'a string' }
 
+/** Builds a question for `ws.ask`. */
+export function confirm (ref: string): string {
+  return JSON.stringify({ event: 'confirm', ref })
+}
+
 export function crash (): never {
   throw new Error('cannot save')
 }

@@ -1,9 +1,9 @@
 // Who sees the token, and what happens if one side knows no receipts.
 import { once } from 'node:events'
 import type { FastifyInstance } from 'fastify'
-import { PollingWebSocket } from '../../src/client/polling/index.ts'
 import t from 'tap'
 import { WebSocket } from 'ws'
+import { PollingWebSocket } from '../../src/client/polling/index.ts'
 import { startScripted } from '../client/helpers.ts'
 import { connect } from '../helpers/client.ts'
 import { startServer } from '../helpers/server.ts'
@@ -56,7 +56,7 @@ for (const [query, rest] of [
   })
 }
 
-void t.test('each attempt has a new token, whose letter shows whether there is onOpen', async (t) => {
+void t.test('each attempt has a new token, whose letter depends on onOpen', async (t) => {
   const { site, sender } = await start(t, { script: { 1: crash } })
   const withOnOpen = new Sender(t, site, { onOpen: () => {} })
   await withOnOpen.untilOpen()
