@@ -154,9 +154,13 @@ void t.test("with slowPeer 'drop', a join whose reply is dropped closes instead"
   })
   await open(peer, 'a')
   peer.client.socket.pause()
-  websock.broadcast('a', { text: 'x'.repeat(16 * 2 ** 20) })
+  websock.broadcast('a', { text: 'x'.repeat(32 * 2 ** 20) })
   await turns()
   peer.join('watch', 2, 'b')
-  await until(() => reasons.length > 0)
+  // The reply waits for room until another message is dropped.
+  await until(() => {
+    websock.broadcast('a', { text: 'dropped' })
+    return reasons.length > 0
+  })
   t.match(reasons, [{ code: 1013, error: { code: 'FST_WEBSOCK_SLOW_PEER' } }])
 })
