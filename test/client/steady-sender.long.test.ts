@@ -1,10 +1,11 @@
 // A client recovers from an outage while its application keeps sending.
-import t from 'tap'
 import type { Teardown } from '../helpers/server.ts'
+import { exactTest as test, type FrozenClock } from '../pubsub/frozen-clock.ts'
 import { SteadyTraffic, type Traffic } from './steady-traffic.ts'
 
+const WARM_UP_MS = 200
 const OUTAGE_MS = 2000
-/** With a surplus of 25%, catching up takes four times the outage. */
+/** At 80% of a limit, catching up takes four times the outage. */
 const CATCH_UP_MS = 4 * OUTAGE_MS
 
 /** One key frame, and the small frames until the next. */
@@ -13,10 +14,10 @@ function video (keyBytes: number, frames: number, bytes: number): number[] {
 }
 
 async function startAfterOutage (
-  t: Teardown, traffic: Traffic, outageMs = OUTAGE_MS
+  t: Teardown, clock: FrozenClock, traffic: Traffic, outageMs = OUTAGE_MS
 ): Promise<SteadyTraffic> {
-  const steady = new SteadyTraffic(t, traffic)
-  await steady.run(200)
+  const steady = await SteadyTraffic.start(t, clock, traffic)
+  await steady.run(WARM_UP_MS)
   await steady.outage(outageMs)
   return steady
 }
@@ -42,22 +43,28 @@ const MESSAGES: Readonly<Record<string, Traffic>> = {
   '10 messages a second with a rate of 15 under a limit of 20':
     { perSecond: 10, limit: 20, queue: { messagesPerSecond: 15 } },
   '78 messages a second with a rate of 98 under a limit of 100':
-    { perSecond: 78, limit: 100, queue: { messagesPerSecond: 98 } }
+    { perSecond: 78, limit: 100, queue: { messagesPerSecond: 98 } },
+  '200 small messages a second without receipts': { perSecond: 200, handover: false },
+  'video without receipts': { perSecond: 30, sizes: video(100_000, 59, 1000), handover: false },
+  '40 messages a second under an unknown limit of 100':
+    { perSecond: 40, limit: 100, handover: false }
 }
 
 for (const [name, traffic] of Object.entries(MESSAGES)) {
-  void t.test(`catches up with ${name}, and loses nothing`, async (t) => {
-    const steady = await startAfterOutage(t, traffic)
+  test(`catches up with ${name}, and loses nothing`, async (t, clock) => {
+    const steady = await startAfterOutage(t, clock, traffic)
     await steady.run(CATCH_UP_MS + 1000)
     t.hasStrict(await steady.run(1000), healthy(traffic))
     t.strictSame(steady.received, [...Array(steady.sentCount).keys()])
     t.equal(steady.rateLimitCloses, 0)
+    const sentBeforeOutage = traffic.perSecond * WARM_UP_MS / 1000
+    t.strictSame(steady.reported.filter((n) => n >= sentBeforeOutage), [])
   })
 }
 
-void t.test('stops refusing messages after the outage has filled the queue', async (t) => {
+test('stops refusing messages after the outage has filled the queue', async (t, clock) => {
   const traffic = { perSecond: 50, sizes: [3000, 8000, 5000, 6500, 4000] }
-  const steady = new SteadyTraffic(t, traffic)
+  const steady = await SteadyTraffic.start(t, clock, traffic)
   t.not((await steady.outage(5000)).failed, 0)
   await steady.run(1000)
   t.equal((await steady.run(15_000)).failed, 0)
@@ -74,12 +81,13 @@ const CALLS: Readonly<Record<string, Traffic>> = {
   'calls under a limit': { perSecond: 60, limit: 200, ...SHORT_TIMEOUT },
   'calls at less than half of the rate that is set':
     { perSecond: 60, limit: 200, queue: { messagesPerSecond: 130 }, ...SHORT_TIMEOUT },
+  'calls without receipts': { perSecond: 100, handover: false, ...SHORT_TIMEOUT },
   'calls with retry': { perSecond: 60, calls: { retry: true } }
 }
 
 for (const [name, traffic] of Object.entries(CALLS)) {
-  void t.test(`${name} succeed again after an outage`, async (t) => {
-    const steady = await startAfterOutage(t, traffic)
+  test(`${name} succeed again after an outage`, async (t, clock) => {
+    const steady = await startAfterOutage(t, clock, traffic)
     await steady.run(CATCH_UP_MS + 1000)
     const period = await steady.run(1000)
     t.hasStrict(period, healthy(traffic))
@@ -88,36 +96,35 @@ for (const [name, traffic] of Object.entries(CALLS)) {
   })
 }
 
-void t.test('a sender within 25% of its limit is closed only once', async (t) => {
-  const steady = await startAfterOutage(t, { perSecond: 95, limit: 100 }, 5000)
+test('a sender within 5% of its limit is never closed', async (t, clock) => {
+  const steady = await startAfterOutage(t, clock, { perSecond: 95, limit: 100 }, 5000)
   await steady.run(10_000)
-  t.equal(steady.rateLimitCloses, 1)
   await steady.outage(OUTAGE_MS)
   t.equal((await steady.run(10_000)).failed, 0)
-  t.equal(steady.rateLimitCloses, 1)
+  t.equal(steady.rateLimitCloses, 0)
 })
 
-void t.test('small messages do not leave in a burst behind two uploads', async (t) => {
+test('small messages do not leave in a burst behind two uploads', async (t, clock) => {
   const sizes = [400_000, 100_000, ...Array<number>(2000).fill(500)]
-  const steady = new SteadyTraffic(t, { perSecond: 60, sizes, limit: 100 })
+  const steady = await SteadyTraffic.start(t, clock, { perSecond: 60, sizes, limit: 100 })
   await steady.outage(OUTAGE_MS)
   await steady.run(30_000)
   t.equal(steady.rateLimitCloses, 0)
   t.strictSame(steady.received, [...Array(steady.sentCount).keys()])
 })
 
-void t.test('a sender near its limit is never closed if the rate is set', async (t) => {
+test('a sender near its limit is never closed if the rate is set', async (t, clock) => {
   const traffic = { perSecond: 38, limit: 40, queue: { messagesPerSecond: 39 } }
-  const steady = await startAfterOutage(t, traffic, 5000)
+  const steady = await startAfterOutage(t, clock, traffic, 5000)
   await steady.run(20_000)
   t.equal(steady.rateLimitCloses, 0)
 })
 
 for (const hasCaughtUpBefore of [false, true]) {
   const name = hasCaughtUpBefore ? 'link that has caught up before' : 'link'
-  void t.test(`catches up after a close for a stalled ${name}`, async (t) => {
+  test(`catches up after a close for a stalled ${name}`, async (t, clock) => {
     const traffic = { perSecond: 60, limit: 100, calls: { retry: true } }
-    const steady = await startAfterOutage(t, traffic, hasCaughtUpBefore ? OUTAGE_MS : 0)
+    const steady = await startAfterOutage(t, clock, traffic, hasCaughtUpBefore ? OUTAGE_MS : 0)
     await steady.run(hasCaughtUpBefore ? CATCH_UP_MS : 1000)
     await steady.stall(3000)
     await steady.run(14_000)
@@ -130,11 +137,10 @@ for (const [maxMessages, queue] of [
   [50, { messagesPerSecond: Infinity, maxMessages: 50, policy: 'drop-oldest' }],
   [0, { maxMessages: 0 }]
 ] as const) {
-  void t.test(`a queue of ${maxMessages} discards old audio, and causes no lag`, async (t) => {
+  test(`a queue of ${maxMessages} discards old audio, and causes no lag`, async (t, clock) => {
     const traffic = { perSecond: 50, sizes: [3000], queue }
-    const steady = await startAfterOutage(t, traffic, 5000)
-    const [sentBefore, receivedBefore] = [steady.sentCount, steady.received.length]
-    await steady.run(0)
+    const steady = await startAfterOutage(t, clock, traffic, 5000)
+    const [sentBefore, receivedBefore] = [steady.sentCount, traffic.perSecond * WARM_UP_MS / 1000]
     const newest = Array.from({ length: maxMessages }, (_, at) => sentBefore - maxMessages + at)
     t.strictSame(steady.received.slice(receivedBefore), newest)
     t.hasStrict(await steady.run(1000), healthy(traffic))

@@ -1,8 +1,10 @@
-// A simulated client whose application never pauses, and a server with an optional rate limit.
-import { createApi } from '../../src/client/index.ts'
+// A client whose application never pauses, and a real route with an optional rate limit.
+import { typed } from '../../src/index.ts'
 import type { Teardown } from '../helpers/server.ts'
-import type { CardsApi } from './procedure-simulation.ts'
-import { Simulation, type FakeSocket, type Fields, type Options } from './simulation.ts'
+import { procedure } from '../procedures/server.ts'
+import type { FrozenClock } from '../pubsub/frozen-clock.ts'
+import { linkToRoute, type Link } from './memory-route.ts'
+import type { Options } from './simulation.ts'
 
 export interface Traffic {
   readonly perSecond: number
@@ -15,6 +17,8 @@ export interface Traffic {
   /** The route's `rateLimit.messages` per second. */
   readonly limit?: number
   readonly queue?: Options['queue']
+  /** With false, the client gets no receipts, and does not learn the limit. */
+  readonly handover?: boolean
 }
 
 /** What has happened during one `run`. */
@@ -27,37 +31,54 @@ export interface Period {
   answered: number
 }
 
-/** A close frame takes this long to reach the client, which goes on sending meanwhile. */
-const CLOSE_MS = 50
+interface Sample { readonly n: number, readonly at: number }
 
 export class SteadyTraffic {
   /** The numbers of the messages that the server has handled, in order. */
   readonly received: number[] = []
+  /** The numbers of the messages that `onLost` has received. */
+  readonly reported: number[] = []
   sentCount = 0
-  rateLimitCloses = 0
   readonly #traffic: Traffic
-  readonly #sim: Simulation
-  readonly #api: CardsApi
-  readonly #buckets = new Map<FakeSocket, { tokens: number, at: number }>()
+  readonly #clock: FrozenClock
+  #link!: Link
   #period = emptyPeriod()
-  /** While the link is stalled, the messages that it holds. */
-  #stalled: Array<[Fields, FakeSocket]> | undefined
 
-  constructor (t: Teardown, traffic: Traffic) {
+  private constructor (clock: FrozenClock, traffic: Traffic) {
+    this.#clock = clock
     this.#traffic = traffic
-    this.#sim = new Simulation(t, traffic.queue && { queue: traffic.queue })
-    this.#sim.handle = (message, socket) => this.#receive(message, socket)
-    this.#api = createApi(this.#sim.client as never) as CardsApi
+  }
+
+  static async start (t: Teardown, clock: FrozenClock, traffic: Traffic): Promise<SteadyTraffic> {
+    const { limit, queue = {}, handover = true, replyMs = 100 } = traffic
+    const limits = limit === undefined ? {} : { rateLimit: { messages: limit } }
+    const steady = new SteadyTraffic(clock, traffic)
+    const move = procedure.mutation({
+      input: typed<Sample>(),
+      concurrent: true,
+      handler (sample) {
+        steady.#receive(sample)
+        return new Promise<void>((resolve) => { setTimeout(resolve, replyMs) })
+      }
+    })
+    steady.#link = await linkToRoute(t, {
+      websocketOptions: { maxConcurrentCalls: 1000, ...limits },
+      websocketHandler: { handleIn: (sample) => steady.#receive(sample), procedures: { move } }
+    }, { queue, handover, onLost: ({ n }) => { steady.reported.push(n) } })
+    return steady
+  }
+
+  get rateLimitCloses (): number {
+    return this.#link.closes.filter((reason) => reason === 'rate limit').length
   }
 
   /** Sends at the steady rate for this long. */
   async run (ms: number): Promise<Period> {
     const { perSecond } = this.#traffic
     const period = this.#period = emptyPeriod()
-    await this.#sim.settle()
     for (let count = 0; count < ms * perSecond / 1000; count++) {
       this.#send()
-      await this.#sim.clock.advance(1000 / perSecond)
+      await this.#clock.advance(1000 / perSecond)
     }
     this.#period = emptyPeriod()
     return period
@@ -65,21 +86,19 @@ export class SteadyTraffic {
 
   /** Goes on sending without a network, and then reconnects. */
   async outage (ms: number): Promise<Period> {
-    await this.#sim.settle()
-    this.#sim.isReachable = false
-    this.#sim.socket.drop()
+    this.#link.goOffline()
     const period = await this.run(ms)
-    this.#sim.isReachable = true
-    this.#sim.client.wake()
+    await this.#link.goOnline()
     return period
   }
 
   /** Goes on sending into a link that holds the messages, and then delivers them together. */
   async stall (ms: number): Promise<void> {
-    const held = this.#stalled = [] as Array<[Fields, FakeSocket]>
+    const { network } = this.#link
+    const held = network.stalled = [] as Array<() => void>
     await this.run(ms)
-    this.#stalled = undefined
-    for (const [message, socket] of held) this.#receive(message, socket)
+    network.stalled = undefined
+    for (const deliver of held) deliver()
   }
 
   #send (): void {
@@ -87,43 +106,17 @@ export class SteadyTraffic {
     const n = this.sentCount++
     const message = { n, at: performance.now(), text: 'x'.repeat(sizes[n % sizes.length] ?? 0) }
     if (calls !== undefined) {
-      this.#api.cards.move(message, calls).then(
+      this.#link.api.move(message, calls).then(
         () => { this.#period.answered++ },
         () => { this.#period.failed++ }
       )
-    } else if (this.#sim.client.send(message) === 'refused') this.#period.failed++
+    } else if (this.#link.client.send(message) === 'refused') this.#period.failed++
   }
 
-  #receive (frame: Fields, socket: FakeSocket): void {
-    if (this.#stalled !== undefined) {
-      this.#stalled.push([frame, socket])
-      return
-    }
-    if (!this.#admits(socket) || '$leave' in frame) return
-    const { n, at } = frame['input'] ?? frame
+  #receive ({ n, at }: Sample): void {
     this.received.push(n)
     this.#period.received++
     this.#period.maxLagMs = Math.max(this.#period.maxLagMs, performance.now() - at)
-    if ('$call' in frame) {
-      setTimeout(() => {
-        if (socket.readyState === 1) socket.push({ $reply: frame['ref'], result: null })
-      }, this.#traffic.replyMs ?? 100)
-    }
-  }
-
-  /** A token bucket for each connection, like that of `rateLimit`. */
-  #admits (socket: FakeSocket): boolean {
-    const { limit } = this.#traffic
-    if (limit === undefined) return true
-    const now = performance.now()
-    const before = this.#buckets.get(socket) ?? { tokens: limit, at: now }
-    if (before.tokens < 0) return false
-    const tokens = Math.min(limit, before.tokens + (now - before.at) * limit / 1000) - 1
-    this.#buckets.set(socket, { tokens, at: now })
-    if (tokens >= 0) return true
-    this.rateLimitCloses++
-    setTimeout(() => socket.drop(1008, 'rate limit'), CLOSE_MS)
-    return false
   }
 }
 
