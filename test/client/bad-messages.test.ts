@@ -1,225 +1,208 @@
 // A message that makes the server close the connection must not fail other requests.
-import t from 'tap'
-import type { RequestOptions } from '../../src/client/index.ts'
+import t, { type Test } from 'tap'
+import { Type } from 'typebox'
+import { WebSocket } from 'ws'
+import { createApi, joinRoom, readStream } from '../../src/client/index.ts'
 import { typed } from '../../src/index.ts'
 import { startUntyped } from '../helpers/server.ts'
+import { until } from '../helpers/until.ts'
+import { aborted, procedure } from '../procedures/server.ts'
 import { connect } from './helpers.ts'
-import { watchCards } from './procedure-simulation.ts'
-import {
-  acknowledge, RECONNECT_MS, simulate, textOf, track,
-  type FakeSocket, type Fields, type Outcome, type Simulation
-} from './simulation.ts'
+import { acknowledge, simulate, track } from './simulation.ts'
 
-/** A server that closes with this code for a message whose text starts with "bad". */
-function closeForBad (code: number) {
-  return (message: Fields, socket: FakeSocket): void => {
-    if (String(textOf(message)).startsWith('bad')) socket.drop(code)
-    else acknowledge(message, socket)
-  }
-}
+const MAX_BYTES = 1000
+const OVERSIZED = 'x'.repeat(2 * MAX_BYTES)
 
-function say ({ client }: Simulation, text: string, options: RequestOptions = {}): Outcome {
-  return track(client.request({ text }, { retry: true, ...options }))
-}
+/** The text of a message with which the route closes the connection, and what the client says. */
+const CAUSES = {
+  'is too big': [OVERSIZED, 'invalid', /for this message \(close code 1009\); send less/],
+  'is too big in bytes only': ['語'.repeat(400), 'invalid', /for this message \(close code 1009/],
+  'cannot be decoded': ['garbled', 'invalid', /for this message \(close code 1007/],
+  'fails the schema': ['', 'invalid', /for this message \(close code 1008, message does not match/]
+} as const
 
-void t.test('rejects a request above maxMessageBytes, and delivers the others', async (t) => {
-  const handled: string[] = []
+/** Connects a client to a route that acknowledges each message, and throws for "crash". */
+async function start (t: Test, asksForToken = false) {
+  const seen = { handled: [] as string[], lost: [] as unknown[], connections: 0 }
+  const receive = Type.Object({
+    text: Type.String({ minLength: 1 }), ref: Type.Optional(Type.String())
+  })
   const server = await startUntyped(t, {
-    schema: { websocket: { receive: typed(), send: typed() } },
-    websocketOptions: { maxMessageBytes: 1000 },
+    schema: { websocket: { receive, send: typed() } },
+    websocketOptions: { maxMessageBytes: MAX_BYTES },
     websocketHandler: {
+      async init (_args, ws) {
+        seen.connections++
+        if (asksForToken) await ws.ask({ event: 'authenticate' })
+      },
       handleIn ({ text, ref }, _state, ws) {
-        handled.push(text)
-        return ws.push({ ref })
+        if (text === 'crash') throw new Error('crash')
+        seen.handled.push(text)
+        if (text === 'recipients') return ws.stop('normal', [1009, 'too many recipients'])
+        if (ref) return ws.push({ ref })
+      },
+      procedures: {
+        room: procedure.join({ input: Type.String(), handler () {} }),
+        words: procedure.stream({
+          async * handler (_input, { signal }) {
+            yield 'first'
+            await aborted(signal)
+          }
+        })
       }
     }
   })
-  const client = connect(t, server.url('/'))
-  const oversized = client.request({ event: 'say', text: 'x'.repeat(2000) }, { retry: true })
-  const others = ['a', 'b'].map((text) => client.request({ event: 'say', text }, { retry: true }))
+  const client = connect(t, server.url('/'), {
+    WebSocket: class extends WebSocket {
+      override send (data: string): void { super.send(data.replace('"garbled"', 'garbled')) }
+    },
+    onLost: ({ text }, reason) => { seen.lost.push([text, reason]) }
+  })
+  const say = (text: string, retry = true) => client.request({ event: 'say', text }, { retry })
+  return { client, api: createApi(client as never) as any, say, seen }
+}
 
-  await t.rejects(oversized, { code: 'lost', sent: true, message: /too big.*maxMessageBytes/ })
-  await Promise.all(others)
-  t.strictSame(handled, ['a', 'b'])
-})
+for (const [cause, [text, reason, message]] of Object.entries(CAUSES)) {
+  for (const retry of [true, false]) {
+    void t.test(`rejects only the request that ${cause}, with retry: ${retry}`, async (t) => {
+      const { say, seen } = await start(t)
+      await say('before', retry)
+      const bad = say(text, retry)
+      const long = 'x'.repeat(MAX_BYTES - 100)
+      const others = Promise.all([say(long, retry), say('last', retry)])
 
-for (const [code, cause] of [[1007, /1007, invalid/], [1009, /1009, message too big/]] as const) {
-  void t.test(`after ${code}, resends one at a time and rejects the culprit`, async (t) => {
-    const sim = await simulate(t, {}, closeForBad(code))
-    const [bad, good, last] = ['bad', 'good', 'last'].map((text) => say(sim, text))
-    await sim.clock.advance(2 * RECONNECT_MS)
+      await t.rejects(bad, { name: 'ClientError', code: 'lost', sent: true, message })
+      await others
+      t.strictSame(seen, { handled: ['before', long, 'last'], lost: [], connections: 2 })
+    })
+  }
 
-    t.strictSame(sim.textsByConnection, [['bad', 'good', 'last'], ['bad'], ['good', 'last']])
-    t.match(bad?.error, { name: 'ClientError', code: 'lost', sent: true, message: cause })
-    t.strictSame([good?.status, last?.status], ['resolved', 'resolved'])
+  void t.test(`fails no request for a one-way message that ${cause}`, async (t) => {
+    const { client, say, seen } = await start(t)
+    const before = say('before')
+    client.send({ event: 'say', text })
+    await Promise.all([before, say('after', false)])
+    t.strictSame(seen, { handled: ['before', 'after'], lost: [[text, reason]], connections: 2 })
   })
 }
 
-void t.test('rejects a sole oversized request without resending it', async (t) => {
-  const sim = await simulate(t, {}, closeForBad(1009))
-  const bad = say(sim, 'bad')
-  await sim.clock.advance(RECONNECT_MS)
-  t.equal(bad.error.code, 'lost')
-  t.strictSame(sim.textsByConnection, [['bad'], []])
+void t.test('each of several bad requests costs one reconnect, and order is kept', async (t) => {
+  const { client, say, seen } = await start(t)
+  const requests = [OVERSIZED, 'a', 'garbled', 'b', '', 'c'].map((text) => say(text))
+  const outcomes = Promise.allSettled(requests)
+  await until(() => client.getSnapshot().status === 'waiting')
+  client.send({ event: 'say', text: 'typing' })
+  await say('new', false)
+
+  t.strictSame((await outcomes).map(({ status }) => status === 'fulfilled'), [
+    false, true, false, true, false, true
+  ])
+  t.strictSame(seen, { handled: ['a', 'b', 'c', 'typing', 'new'], lost: [], connections: 4 })
 })
 
-void t.test('states the cause for an oversized request without retry', async (t) => {
-  const sim = await simulate(t, {}, closeForBad(1009))
-  const bad = say(sim, 'bad', { retry: false })
-  await sim.settle()
-  t.match(bad.error, { code: 'lost', message: /too big/ })
+void t.test('a one-way message whose callback throws fails no request', async (t) => {
+  const { client, say, seen } = await start(t)
+  client.send({ event: 'say', text: 'crash' })
+  await say('after', false)
+  t.strictSame(seen, { handled: ['after'], lost: [['crash', 'failed']], connections: 2 })
 })
 
-void t.test('does not blame a request when a one-way message follows it', async (t) => {
-  const sim = await simulate(t)
-  const innocent = say(sim, 'innocent')
-  sim.client.send({ text: 'bad' })
-  sim.handle = acknowledge
-  await sim.reconnect(1009)
-  t.equal(innocent.status, 'resolved')
+void t.test('a request whose callback throws is not retried, and fails no other', async (t) => {
+  const { say, seen } = await start(t)
+  const [bad, good] = [say('crash'), say('good', false)]
+  await t.rejects(bad, { code: 'lost', sent: true, message: /this message \(close code 1011/ })
+  await good
+  t.strictSame(seen, { handled: ['good'], lost: [], connections: 2 })
 })
 
-void t.test('does not blame a request when a one-way message precedes it', async (t) => {
-  const sim = await simulate(t)
-  sim.client.send({ text: 'bad' })
-  const innocent = say(sim, 'innocent')
-  sim.handle = acknowledge
-  await sim.reconnect(1009)
-  t.equal(innocent.status, 'resolved')
+void t.test('a 1009 of the application does not fail the largest request', async (t) => {
+  const { say, seen } = await start(t)
+  const long = 'x'.repeat(MAX_BYTES - 100)
+  const [bad, good] = [say('recipients', false), say(long, false)]
+  await t.rejects(bad, { code: 'lost', message: /too many recipients/ })
+  await good
+  t.strictSame(seen.handled, ['recipients', long])
 })
 
-void t.test('does not blame a request when an aborted one is still unanswered', async (t) => {
-  const sim = await simulate(t)
+void t.test('a bad request that was aborted fails no other, and is not resent', async (t) => {
+  const { client, say, seen } = await start(t)
+  await say('before')
   const controller = new AbortController()
-  say(sim, 'bad', { signal: controller.signal })
+  const bad = client.request(
+    { event: 'say', text: OVERSIZED }, { retry: true, signal: controller.signal }
+  )
   controller.abort()
-  const innocent = say(sim, 'innocent')
-  sim.handle = acknowledge
-  await sim.reconnect(1009)
-  t.equal(innocent.status, 'resolved')
+  const good = say('good', false)
+  await t.rejects(bad, { name: 'AbortError' })
+  await good
+  t.equal(seen.connections, 2)
 })
 
-void t.test('counts a one-way message as answered once a later request is', async (t) => {
-  const sim = await simulate(t, {}, closeForBad(1009))
-  sim.client.send({ text: 'typing' })
-  await sim.client.request({ text: 'good' })
-  const bad = say(sim, 'bad')
-  await sim.settle()
-  t.equal(bad.error.code, 'lost')
+void t.test('an oversized request costs one reconnect when init asks for a token', async (t) => {
+  const { client, say, seen } = await start(t, true)
+  client.answer('authenticate', () => ({ event: 'token', text: 'secret' }))
+  const [bad, good] = [say(OVERSIZED), say('good')]
+  await t.rejects(bad, { code: 'lost', message: /1009/ })
+  await good
+  t.equal(seen.connections, 2)
 })
 
-void t.test('holds new messages back while a resent request is in flight', async (t) => {
-  const sim = await simulate(t)
-  say(sim, 'resent')
-  await sim.reconnect(1011)
-  t.equal(sim.client.send({ text: 'new' }), 'queued')
-
-  acknowledge(sim.socket.sent[0] as Fields, sim.socket)
-  await sim.settle()
-  t.strictSame(sim.textsByConnection[1], ['resent', 'new'])
-})
-
-void t.test('resends the rest together once a connection has lasted five seconds', async (t) => {
-  const sim = await simulate(t)
-  for (const text of ['a', 'b', 'c']) say(sim, text)
-  await sim.reconnect(1011)
-  await sim.clock.advance(4999)
-  t.strictSame(sim.textsByConnection[1], ['a'])
-  await sim.clock.advance(1)
-  t.strictSame(sim.textsByConnection[1], ['a', 'b', 'c'])
-})
-
-void t.test('keeps resending one at a time when a short connection is lost', async (t) => {
-  const sim = await simulate(t)
-  for (const text of ['a', 'b']) say(sim, text)
-  await sim.reconnect(1011)
-  await sim.clock.advance(4000)
-  await sim.reconnect(1006)
-  await sim.clock.advance(4000)
-  t.strictSame(sim.textsByConnection, [['a', 'b'], ['a'], ['a']])
-})
-
-void t.test('resends all requests together after an ordinary disconnect', async (t) => {
-  const sim = await simulate(t)
-  for (const text of ['a', 'b']) say(sim, text)
-  await sim.reconnect(1006)
-  t.strictSame(sim.textsByConnection, [['a', 'b'], ['a', 'b']])
-})
-
-void t.test('retries a crashing request until its timeout, without charging others', async (t) => {
-  const sim = await simulate(t, {}, closeForBad(1011))
-  const bad = say(sim, 'bad', { timeoutMs: 3000 })
-  const good = say(sim, 'good', { timeoutMs: 1000 })
-  await sim.clock.advance(2900)
-  t.strictSame([bad.status, good.status], ['pending', 'pending'])
-
-  await sim.clock.advance(400)
-  t.match(bad.error, { code: 'timeout', sent: true })
-  t.equal(good.status, 'resolved')
-})
-
-void t.test('delivers a request that crashes the server only once', async (t) => {
-  const sim = await simulate(t)
-  const request = say(sim, 'unlucky')
-  sim.handle = acknowledge
-  await sim.reconnect(1011)
-  t.equal(request.status, 'resolved')
-})
-
-void t.test('charges waiting requests again while the server is unreachable', async (t) => {
-  const sim = await simulate(t)
-  say(sim, 'first')
-  const second = say(sim, 'second', { timeoutMs: 1000 })
-  sim.isReachable = false
-  await sim.reconnect(1011)
-  await sim.clock.advance(1100)
-  t.equal(second.error.code, 'timeout')
-})
-
-void t.test('never resends a request more than 100 s after its first sending', async (t) => {
-  const sim = await simulate(t, { firstWaitMs: 2000, maxWaitMs: 2000 }, closeForBad(1011))
-  say(sim, 'bad 1')
-  say(sim, 'bad 2')
-  const good = say(sim, 'good')
-  await sim.clock.advance(99_000)
-  t.equal(good.status, 'pending')
-
-  await sim.clock.advance(30_000)
-  t.match(good.error, { code: 'timeout', sent: true })
-  t.equal(sim.textsByConnection.flat().filter((text) => text === 'good').length, 1)
-})
-
-void t.test('resends a request after 100 s when its timeoutMs is longer', async (t) => {
-  const sim = await simulate(t, { firstWaitMs: 2000, maxWaitMs: 2000 }, closeForBad(1011))
-  say(sim, 'bad', { timeoutMs: 110_000 })
-  const good = say(sim, 'good', { timeoutMs: 120_000 })
-  await sim.clock.advance(115_000)
-  t.equal(good.status, 'resolved')
+void t.test('an oversized answer to a question fails no request', async (t) => {
+  const { client, say, seen } = await start(t, true)
+  const tokens = [OVERSIZED, OVERSIZED, 'secret']
+  client.answer('authenticate', () => ({ event: 'token', text: tokens.shift() ?? '' }))
+  await say('good', false)
+  t.strictSame(seen, { handled: ['good'], lost: [], connections: 3 })
 })
 
 void t.test('ends an oversized join, and keeps the other joins and requests', async (t) => {
-  const sim = await simulate(t, {}, closeForBad(1009))
+  const { api, say } = await start(t)
   const events: string[] = []
-  for (const text of ['bad', 'room']) {
-    watchCards(sim.client, { text }, {
-      onJoin: () => events.push(`${text} joined`),
-      onError: ({ code }) => events.push(`${text} ${code}`)
+  for (const [name, input] of [['bad', OVERSIZED], ['good', 'room']]) {
+    joinRoom(api.room, input, {
+      onJoin: () => events.push(`${name} joined`),
+      onError: ({ code }) => events.push(`${name} ${code}`)
     })
   }
-  const request = say(sim, 'good')
-  await sim.clock.advance(3 * RECONNECT_MS)
-  t.strictSame(events, ['bad lost', 'room joined'])
-  t.equal(request.status, 'resolved')
+  await say('good', false)
+  t.strictSame(events, ['bad lost', 'good joined'])
 })
 
-void t.test('waits for the replies to joins before it resends a request', async (t) => {
-  const sim = await simulate(t, {}, closeForBad(1009))
-  const errors: unknown[] = []
-  watchCards(sim.client, { text: 'room' }, { onError: (error) => errors.push(error) })
-  await sim.settle()
-  const [bad, good] = ['bad', 'good'].map((text) => say(sim, text))
-  await sim.clock.advance(2 * RECONNECT_MS)
+void t.test('a bad request interrupts a join and a stream, but is the one blamed', async (t) => {
+  const { api, say } = await start(t)
+  const events: string[] = []
+  joinRoom(api.room, 'room', {
+    onJoin: () => events.push('joined'),
+    onError: ({ code }) => events.push(code)
+  })
+  const stream = readStream(api.words, undefined)
+  await stream.next()
+  const [bad, good] = [say('garbled'), say('good')]
+  await Promise.all([
+    t.rejects(bad, { message: /for this message/ }),
+    t.rejects(stream.next(), { code: 'lost', message: /closed before the response/ }),
+    good
+  ])
+  t.strictSame(events, ['joined', 'joined'])
+})
 
-  t.strictSame(sim.textsByConnection.slice(1), [['room', 'bad'], ['room', 'good']])
-  t.strictSame([bad?.status, good?.status, errors], ['rejected', 'resolved', []])
+for (const code of [1006, 1007, 1009, 1011]) {
+  void t.test(`without receipts, resends all requests with retry after ${code}`, async (t) => {
+    const sim = await simulate(t)
+    const requests = ['a', 'b'].map((text) => track(sim.client.request({ text }, { retry: true })))
+    sim.handle = acknowledge
+    await sim.reconnect(code)
+    t.strictSame(sim.textsByConnection, [['a', 'b'], ['a', 'b']])
+    t.strictSame(requests.map(({ status }) => status), ['resolved', 'resolved'])
+  })
+}
+
+void t.test('without receipts, retries a crashing request only until its timeout', async (t) => {
+  const sim = await simulate(t, {}, (_message, socket) => socket.drop(1011))
+  const bad = track(sim.client.request({}, { retry: true, timeoutMs: 3000 }))
+  await sim.clock.advance(2900)
+  t.equal(bad.status, 'pending')
+  await sim.clock.advance(400)
+  t.match(bad.error, { code: 'timeout', sent: true, message: /1011/ })
+  t.strictSame([sim.status, sim.socket.sent], ['open', []])
 })

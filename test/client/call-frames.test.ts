@@ -3,6 +3,7 @@ import t, { type Test } from 'tap'
 import { WebSocket } from 'ws'
 import { connect, createApi, readStream } from '../../src/client/index.ts'
 import { typed } from '../../src/index.ts'
+import { HANDOVER_PARAMETER } from '../../src/wire/receipts.ts'
 import { startServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 import { aborted, procedure } from '../procedures/server.ts'
@@ -25,7 +26,7 @@ async function open (t: Test, path: '/procedures' | '/plain') {
   const messages: unknown[] = []
   class RecordingWebSocket extends WebSocket {
     override send (data: string): void {
-      sent.push(JSON.parse(data))
+      if (!data.startsWith(HANDOVER_PARAMETER)) sent.push(JSON.parse(data))
       super.send(data)
     }
   }

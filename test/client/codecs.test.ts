@@ -106,7 +106,7 @@ void t.test('passes undefined to the WebSocket class when there are no subprotoc
       constructor (...args: unknown[]) { resolve(args) }
       close (): void {}
     }
-    connect(t, 'ws://example.invalid', { WebSocket: Recording as never })
+    connect(t, 'ws://example.invalid', { WebSocket: Recording as never, handover: false })
   })
   t.strictSame(args, ['ws://example.invalid', undefined])
 })

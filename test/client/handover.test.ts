@@ -1,13 +1,14 @@
-// The client's option `handover`, against real servers.
+// What the client sends during a deploy, and its option `handover`, against real servers.
+import type { Socket } from 'node:net'
 import t, { type Test } from 'tap'
 import { Type } from 'typebox'
 import { WebSocket } from 'ws'
 import { connect, createApi } from '../../src/client/index.ts'
 import { createProcedure } from '../../src/index.ts'
 import { PATIENT } from '../connection/shutdown-helpers.ts'
-import { startRoute, startUntyped } from '../helpers/server.ts'
+import { startUntyped } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
-import { replace } from './simulation.ts'
+import { startScripted } from './helpers.ts'
 
 /** Starts two nodes, and a client whose first call keeps the old node busy until `release`. */
 async function startDeploy (t: Test) {
@@ -15,7 +16,7 @@ async function startDeploy (t: Test) {
   const slow = gate()
   const start = (node: string) => startUntyped(t, {
     schema: { websocket: { receive: Type.Object({ text: Type.String() }) } },
-    websocketOptions: { ...PATIENT, shutdownMessages: 'finish' },
+    websocketOptions: PATIENT,
     websocketHandler: {
       handleIn ({ text }) { handled.push(`${text} on ${node}`) },
       procedures: {
@@ -34,14 +35,17 @@ async function startDeploy (t: Test) {
   const urls = [oldNode.url('/')]
   const messages: unknown[] = []
   const sockets: WebSocket[] = []
+  let clientEnd: Socket | undefined
+  let serverEnd: Socket | undefined
+  oldNode.app.server.once('connection', (socket: Socket) => { serverEnd = socket })
   const client = connect<any>(() => urls.pop() ?? newNode.url('/?a=1'), {
     WebSocket: class extends WebSocket {
       constructor (url: string | URL) {
         super(url)
         sockets.push(this)
+        this.on('upgrade', ({ socket }) => { clientEnd ??= socket })
       }
     },
-    handover: true,
     firstWaitMs: 1,
     onMessage: (message) => { messages.push(message) }
   })
@@ -51,76 +55,59 @@ async function startDeploy (t: Test) {
   const first = save('first')
   await until(() => oldNode.app.websock.stats().routes['/']?.messagesReceived === 1)
 
-  let isSignalled = false
-  sockets[0]?.on('message', (data) => { isSignalled ||= String(data).startsWith('websock-') })
   const drained = oldNode.app.websock.drain()
-  client.send({ text: 'in transit' })
-  await until(() => isSignalled)
-  return { client, save, first, drained, handled, messages, release: slow.open }
+  const untilReceived = () => until(() => serverEnd?.bytesRead === clientEnd?.bytesWritten)
+  const release = slow.open
+  return { client, sockets, save, first, drained, handled, messages, release, untilReceived }
 }
 
-void t.test('keeps new messages and calls for the next node, in their order', async (t) => {
+void t.test('the next node gets the messages and calls of a drain, in their order', async (t) => {
   const { client, save, first, handled, messages, release } = await startDeploy(t)
-  t.equal(client.send({ text: 'kept' }), 'queued')
+  client.send({ text: 'message' })
   const second = save('second')
-  t.equal(client.getSnapshot().status, 'open')
   release()
 
   t.strictSame(await Promise.all([first, second]), ['old', 'new'])
-  t.strictSame(handled, ['first on old', 'in transit on old', 'kept on new', 'second on new'])
+  t.strictSame(handled, ['first on old', 'message on new', 'second on new'])
   t.equal(client.send({ text: 'later' }), 'sent')
-  t.strictSame(messages, [], 'no listener sees the token')
+  t.strictSame(messages, [], 'no listener sees a receipt')
 })
 
-void t.test('close() sends what a handover has kept', async (t) => {
-  const { client, first, drained, handled, release } = await startDeploy(t)
-  client.send({ text: 'kept' })
+void t.test('the draining node handles the last messages of a client that closes', async (t) => {
+  const { client, first, drained, handled, release, untilReceived } = await startDeploy(t)
+  client.send({ text: 'last' })
   client.close()
   await t.rejects(first, { code: 'lost' })
+  await untilReceived()
   release()
   await drained
-  t.strictSame(handled, ['first on old', 'in transit on old', 'kept on old'])
+  t.strictSame(handled, ['first on old', 'last on old'])
 })
 
-for (const event of ['beforeunload', 'pagehide']) {
-  void t.test(`${event} sends what is kept, and what later listeners send`, async (t) => {
-    const page = new EventTarget()
-    replace(t, globalThis, 'addEventListener', page.addEventListener.bind(page))
-    const { client, drained, handled, release } = await startDeploy(t)
-    client.send({ text: 'kept' })
-    page.addEventListener(event, () => client.send({ text: 'draft' }))
-    page.dispatchEvent(new Event(event))
-    release()
-    await drained
-    t.strictSame(handled.slice(2), ['kept on old', 'draft on old'])
-  })
-}
+void t.test('the draining node handles the last messages of a page that unloads', async (t) => {
+  const { client, sockets, first, drained, handled, release, untilReceived } = await startDeploy(t)
+  const rejected = t.rejects(first, { code: 'lost' })
+  client.send({ text: 'draft' })
+  sockets[0]?.close(1001)
+  await untilReceived()
+  release()
+  await Promise.all([drained, rejected])
+  t.strictSame(handled, ['first on old', 'draft on old'])
+})
 
-void t.test('each client has a token of its own, and none without the option', async (t) => {
+void t.test('each client has a token of its own, and none with handover: false', async (t) => {
   const urls: string[] = []
-  const { url } = await startRoute(t, {
-    init ({ request }) { urls.push(request.url) }
-  }, { shutdownMessages: 'finish' })
-  for (const [address, handover] of [
-    [url('/'), true], [new URL(url('/?a=1#top')), true], [url('/?a=1'), false]
+  const server = await startScripted(t, ({ request }) => { urls.push(request.url ?? '') })
+  for (const [address, options] of [
+    [server.url, {}],
+    [new URL(`${server.url}?a=1#top`), {}],
+    [`${server.url}?a=1`, { handover: false }]
   ] as const) {
     const count = urls.length
-    const client = connect(address, { WebSocket, handover })
+    const client = connect(address, { WebSocket, ...options })
     t.teardown(() => client.close())
     await until(() => urls.length > count)
   }
-  t.match(urls, [/^\/\?websock-handover=\d+$/, /^\/\?a=1&websock-handover=\d+$/, /^\/\?a=1$/])
+  t.match(urls, [/^\/\?websock-handover=\d+r$/, /^\/\?a=1&websock-handover=\d+r$/, /^\/\?a=1$/])
   t.not(urls[0]?.split('=').at(-1), urls[1]?.split('=').at(-1))
-})
-
-void t.test("an app's own setting with the name `handover` adds no token", async (t) => {
-  const urls: string[] = []
-  const { url } = await startRoute(t, {
-    init ({ request }) { urls.push(request.url) }
-  })
-  const settings: object = { handover: { agent: 'ann' } }
-  const client = connect(url('/'), { ...settings, WebSocket })
-  t.teardown(() => client.close())
-  await until(() => urls.length === 1)
-  t.strictSame(urls, ['/'])
 })

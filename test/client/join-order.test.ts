@@ -1,6 +1,11 @@
 // Where a join or a leave stands among the queued messages and calls.
 import t, { type Test } from 'tap'
-import { createApi, readStream, type Subscription } from '../../src/client/index.ts'
+import { Type } from 'typebox'
+import { createApi, joinRoom, readStream, type Subscription } from '../../src/client/index.ts'
+import { typed } from '../../src/index.ts'
+import { startUntyped } from '../helpers/server.ts'
+import { procedure } from '../procedures/server.ts'
+import { connect } from './helpers.ts'
 import { watchCards, type CardsApi } from './procedure-simulation.ts'
 import {
   acknowledge, RECONNECT_MS, Simulation, textOf, track, type Options
@@ -73,6 +78,20 @@ void t.test('a rejoin does not wait for a new join, or for what precedes that', 
   await sim.reconnect()
   t.strictSame(sent(), ['answered', 'retried', 'unanswered'])
 })
+
+for (const isAnswered of [true, false]) {
+  const earlier = isAnswered ? 'a rejoin' : 'an unanswered join'
+  void t.test(`a join of onInterrupt lets no retried call overtake ${earlier}`, async (t) => {
+    const { sim, join, mutate, sent } = setUp(t)
+    watchCards(sim.client, { text: 'first' }, { onInterrupt: () => { join('of onInterrupt') } })
+    join('second')
+    mutate('retried', true)
+    await sim.settle()
+    if (isAnswered) for (const frame of sim.socket.sent.slice(0, 2)) acknowledge(frame, sim.socket)
+    await sim.reconnect()
+    t.strictSame(sent(), ['first', 'second', 'retried', 'of onInterrupt'])
+  })
+}
 
 void t.test('a join of onOpen goes ahead of the queue', async (t) => {
   const { sim, join, mutate, sent } = setUp(t, { onOpen: () => { join('of onOpen') } })
@@ -149,3 +168,29 @@ for (const [policy, expected] of [
     t.strictSame(sent(), expected)
   })
 }
+
+void t.test('keeps the call order of what a route hands back, also with onInterrupt', async (t) => {
+  const handled: string[] = []
+  const record = { input: Type.String(), handler (text: string) { handled.push(text) } }
+  const { url } = await startUntyped(t, {
+    schema: { websocket: { receive: typed(), send: typed() } },
+    websocketHandler: {
+      handleIn: (_message, _state, ws) => ws.stop('restart'),
+      procedures: { room: procedure.join(record), save: procedure.mutation(record) }
+    }
+  })
+  const client = connect(t, url('/'))
+  const api: any = createApi(client as never)
+  joinRoom(api.room, 'rejoin', { onInterrupt: () => { joinRoom(api.room, 'of onInterrupt') } })
+  await api.save('before')
+  client.send({ event: 'close' })
+  joinRoom(api.room, 'join 1')
+  const retried = api.save('retried', { retry: true })
+  joinRoom(api.room, 'join 2')
+  await Promise.all([retried, api.save('plain')])
+  await api.save('after')
+
+  t.strictSame(handled, [
+    'rejoin', 'before', 'rejoin', 'join 1', 'retried', 'join 2', 'plain', 'of onInterrupt', 'after'
+  ])
+})

@@ -1,110 +1,82 @@
-import t from 'tap'
+import t, { type Test } from 'tap'
+import { Type } from 'typebox'
 import { joinRoom, readStream } from '../../src/client/index.ts'
-import type { Teardown } from '../helpers/server.ts'
+import type { WebsocketOptions } from '../../src/index.ts'
+import { turns } from '../helpers/until.ts'
+import { procedure } from '../procedures/server.ts'
+import { exactTest } from '../pubsub/frozen-clock.ts'
+import { linkToRoute } from './memory-route.ts'
 import { lastCall, sentValues, simulateApi } from './procedure-simulation.ts'
 import { track, type Fields, type Options } from './simulation.ts'
 
-/** A client whose server accepts each join, with its input as the topic. */
-async function simulateServer (t: Teardown, options: Options = {}) {
-  const { sim, api } = await simulateApi(t, options)
-  const server = { hasRateLimit: false }
-  sim.socket.handle = sim.handle = ({ kind, ref, input, asksLimit }, socket) => {
-    const unlimited = asksLimit === true && !server.hasRateLimit ? true : undefined
-    if (kind === 'join') socket.push({ $reply: ref, topics: [input], position: '', unlimited })
+const ROWS = 100
+
+/** Links a client to a route whose join `slowRow` is concurrent, and takes 10 ms. */
+async function startRows (t: Test, websocketOptions: WebsocketOptions = {}, options?: Options) {
+  const input = Type.Integer()
+  const procedures = {
+    row: procedure.join({ input, handler () {} }),
+    slowRow: procedure.join({
+      input,
+      concurrent: true,
+      handler: () => new Promise<void>((resolve) => { setTimeout(resolve, 10) })
+    }),
+    save: procedure.mutation({ handler () {} })
   }
-  const joinRows = (count: number) =>
-    Array.from({ length: count }, (_, row) => joinRoom(api.cards.watch, `row ${row}`, {}))
-  return { sim, api, server, joinRows }
+  const link = await linkToRoute(t, { websocketOptions, websocketHandler: { procedures } }, options)
+  const joined: number[] = []
+  const joinRows = (count: number, name = 'row') => Array.from({ length: count }, (_, row) =>
+    joinRoom(link.api[name], row, { onJoin: () => joined.push(row) }))
+  return { ...link, joined, joinRows }
 }
 
-void t.test('calls follow 100 leaves and 100 joins immediately without a rateLimit', async (t) => {
-  const { sim, api, joinRows } = await simulateServer(t)
-  const page = joinRows(100)
-  await sim.settle()
+exactTest('joins, leaves, rejoins and calls need no time without a rateLimit', async (t) => {
+  const { api, joined, joinRows, goOffline, goOnline } = await startRows(t)
+  const page = joinRows(ROWS)
+  await turns()
   for (const row of page) row.leave()
-  joinRows(100)
-  for (let i = 0; i < 100; i++) track(api.cards.list(i))
-  await sim.settle()
+  joinRows(ROWS)
+  await api.save()
+  t.equal(joined.length, 2 * ROWS)
 
-  t.strictSame(sim.socket.sent.map(({ $call = 'leave' }) => $call), [
-    'cards.watch', 'leave', 'cards.watch', 'cards.list'
-  ].flatMap((name) => Array(100).fill(name)))
-  t.notOk(sim.socket.sent.slice(100).some(({ asksLimit }) => asksLimit), 'it does not ask again')
+  goOffline()
+  await goOnline()
+  await api.save()
+  t.equal(joined.length, 3 * ROWS)
 })
 
-void t.test('a single join that is replaced in quick succession lifts the pace too', async (t) => {
-  const { sim, joinRows } = await simulateServer(t)
-  for (let i = 0; i < 50; i++) {
-    const [row] = joinRows(1)
-    await sim.settle()
-    row?.leave()
+exactTest('joins keep to messagesPerSecond, also without a rateLimit', async (t, clock) => {
+  const { joined, joinRows } = await startRows(t, {}, { queue: { messagesPerSecond: 50 } })
+  joinRows(ROWS)
+  await clock.advance(1000)
+  t.equal(joined.length, 25 + 50)
+})
+
+const ROUTES: Readonly<Record<string, WebsocketOptions>> = {
+  'a rateLimit of 10 messages': { rateLimit: { messages: 10 } },
+  'a rateLimit of 1,000 bytes': { rateLimit: { bytes: 1000 } },
+  'a rateLimit that waits': { rateLimit: { messages: 10, over: 'wait' } },
+  'a maxTasks of 5': { maxTasks: 5 },
+  'a maxTasks of 5 that waits': { maxTasks: 5, taskOverflow: 'wait' },
+  'a mailbox of 4 items': { maxMailboxLength: 4 }
+}
+
+for (const [limit, options] of Object.entries(ROUTES)) {
+  for (const name of ['row', 'slowRow']) {
+    exactTest(`${ROWS} joins and rejoins of ${name} pass ${limit}`, async (t, clock) => {
+      const { joined, joinRows, closes, goOffline, goOnline } = await startRows(t, options)
+      joinRows(ROWS, name)
+      await clock.runUntil(() => joined.length === ROWS)
+      joined.length = 0
+      goOffline()
+      await goOnline()
+      await clock.runUntil(() => joined.length === ROWS)
+
+      t.equal(new Set(joined).size, ROWS)
+      t.strictSame(closes, [])
+    })
   }
-
-  t.equal(sentValues(sim, '$call').length, 50)
-})
-
-void t.test('the pace is lifted for one connection only', async (t) => {
-  const { sim, server, joinRows } = await simulateServer(t)
-  joinRows(100)
-  await sim.settle()
-  server.hasRateLimit = true
-  await sim.reconnect()
-  await sim.clock.advance(3000)
-  joinRows(100)
-  await sim.settle()
-  t.equal(sim.socket.sent.length, 100 + 25)
-
-  await sim.clock.advance(1000)
-  t.equal(sim.socket.sent.length, 100 + 75)
-})
-
-void t.test('rejoins remain paced without a rateLimit, and later joins do not', async (t) => {
-  const { sim, joinRows } = await simulateServer(t)
-  joinRows(100)
-  await sim.settle()
-  await sim.reconnect()
-  t.equal(sim.socket.sent.length, 25)
-
-  await sim.clock.advance(1500)
-  joinRows(100)
-  await sim.settle()
-  t.equal(sim.socket.sent.length, 200)
-})
-
-void t.test('a client with messagesPerSecond keeps it, and does not ask', async (t) => {
-  const { sim, joinRows } = await simulateServer(t, { queue: { messagesPerSecond: 50 } })
-  joinRows(100)
-  await sim.settle()
-
-  t.equal(sim.socket.sent.length, 25)
-  t.strictSame(sentValues(sim, 'asksLimit'), [])
-})
-
-void t.test('a join that is rejected with 429 restores the pace for good', async (t) => {
-  const { sim, joinRows } = await simulateServer(t)
-  joinRows(20)
-  await sim.settle()
-  sim.socket.push({ $ended: lastCall(sim).ref, error: { statusCode: 429, message: 'too many' } })
-  for (const reconnects of [false, true]) {
-    if (reconnects) await sim.reconnect()
-    await sim.clock.advance(60_000)
-    const before = sim.socket.sent.length
-    joinRows(100)
-    await sim.settle()
-    t.equal(sim.socket.sent.length - before, 25)
-  }
-})
-
-void t.test('messages that were sent offline remain paced without a rateLimit', async (t) => {
-  const { sim, joinRows } = await simulateServer(t)
-  joinRows(20)
-  sim.socket.drop()
-  for (let i = 0; i < 100; i++) sim.client.send({ text: i })
-  await sim.reconnect()
-  await sim.clock.advance(1000)
-
-  t.equal(sentValues(sim, 'text').length, 55)
-})
+}
 
 void t.test('the work for a message does not grow with the other joins', async (t) => {
   let reads = 0
@@ -115,7 +87,11 @@ void t.test('the work for a message does not grow with the other joins', async (
     }
   })
   const codec = { opcode: 'text', encode: JSON.stringify, decode }
-  const { sim, api, joinRows } = await simulateServer(t, { codec } as Options)
+  const queue = { messagesPerSecond: Infinity }
+  const { sim, api } = await simulateApi(t, { codec, queue } as Options)
+  sim.socket.handle = ({ kind, ref, input }, socket) => {
+    if (kind === 'join') socket.push({ $reply: ref, topics: [input], position: '' })
+  }
   const received: unknown[] = []
   joinRoom(api.cards.watch, 'room', { onMessage: (message) => received.push(message) })
   await sim.settle()
@@ -128,7 +104,7 @@ void t.test('the work for a message does not grow with the other joins', async (
     return reads
   }
   const alone = countReads()
-  joinRows(200)
+  for (let row = 0; row < 200; row++) joinRoom(api.cards.watch, `row ${row}`, {})
   track(readStream(api.cards.words, 'text').next())
   await sim.settle()
 

@@ -125,15 +125,6 @@ void t.test('fails after a disconnect, and does not start again', async (t) => {
   t.strictSame([sim.status, sim.socket.sent], ['open', []])
 })
 
-void t.test('is not blamed for a close with 1007 once it has sent a message', async (t) => {
-  const { sim, api } = await simulateApi(t)
-  collect(readStream(api.cards.words, 1))
-  pushMessages(sim, 'a')
-  const poison = track(api.cards.move(1, { retry: true }))
-  await sim.reconnect(1007)
-  t.match(poison.error.message, /invalid payload/, 'the only unanswered call is blamed')
-})
-
 void t.test('rejects a window that would never be acknowledged', async (t) => {
   const { api } = await simulateApi(t)
   for (const window of [0, -1, 1.5, NaN, Infinity]) {

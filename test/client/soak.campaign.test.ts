@@ -9,6 +9,7 @@ import { typed } from '../../src/index.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { FUZZ_SEED, pick, randomFrom } from '../helpers/random.ts'
 import { startServer } from '../helpers/server.ts'
+import { untilAnswered } from '../helpers/until.ts'
 import { moveClock, setGlobal } from './helpers.ts'
 
 const SECONDS = Number(process.env['CLIENT_SOAK_SECONDS'] ?? 20)
@@ -20,7 +21,7 @@ const FAULTS = ['cut', 'silence', 'stall', 'sleep', 'offline'] as const
 interface FromClient { event: 'ask' | 'tell', client: number, n: number, ref?: string }
 interface FromServer { event: 'answer' | 'told' | 'tick', n: number, ref?: string | undefined }
 
-const TITLE = 'delivers at most once and reports unsent messages under random faults'
+const TITLE = 'delivers at most once and reports every other message under random faults'
 void t.test(TITLE, { timeout: (SECONDS + 60) * 1000 }, async (t) => {
   /** How often each message of each client was handled. */
   const ran = new Map<string, number>()
@@ -61,6 +62,7 @@ void t.test(TITLE, { timeout: (SECONDS + 60) * 1000 }, async (t) => {
       ping: { intervalMs: 500, timeoutMs: 1000 },
       queue: { maxMessages: 10, policy },
       onDrop: ({ n }) => { fates.set(n, 'dropped'); count('dropped') },
+      onLost: ({ n }) => { fates.set(n, 'lost'); count('lost') },
       onError: (error) => t.error(error)
     })
     client.on('tick', ({ n }) => {
@@ -129,6 +131,10 @@ void t.test(TITLE, { timeout: (SECONDS + 60) * 1000 }, async (t) => {
     await Promise.all([...requests, cutting])
     t.not(client.getSnapshot().status, 'closed', 'no client has given up')
     client.close()
+    const unexplained = (): unknown[] => [...fates].filter(([n, fate]) =>
+      /sent|queued/.test(fate) && !ran.has(`${id} ${n}`))
+    // After a close, the client waits up to 30 s for its final receipt.
+    await untilAnswered(async () => unexplained(), ({ length }) => length === 0, 40_000)
     const lost = [...answered].filter((n) => ran.get(`${id} ${n}`) !== 1)
     t.strictSame(lost, [], 'resolved requests that did not run once')
     const wrong = [...fates].filter(([n, fate]) =>
