@@ -115,7 +115,7 @@ void t.test('a client reads plain text with the codec of Troubleshooting', async
   const codec = compileFunction(`return ${source}`)()
   const received: unknown[] = []
   const onMessage = (text: unknown): void => { received.push(text) }
-  openClient(t, url('/'), { codec, ping: true, onMessage }).send('hello')
+  openClient(t, url('/'), { codec, onMessage }).send('hello')
   await until(() => received.length === 2)
   t.strictSame(received, ['welcome', 'hello'])
 })

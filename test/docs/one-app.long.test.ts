@@ -154,14 +154,11 @@ async function openTab (t: Test, link: Proxy, user: string, cookie: string) {
   return { user, cookie, link, client, api: apiOf(client), closeCodes, rooms, lobby, inbox }
 }
 
-/** Connects as a page of the checklist's origin, with the rate that it advises for clients. */
+/** Connects as a page of the checklist's origin. */
 async function connectAs (t: Test, link: Proxy, user: string, cookie: string) {
   const { checkOrigin: [origin] } = await readChecklist()
-  const [, rate] = /messagesPerSecond: (\d+)/.exec(readPage('docs/deployment/security.md'))!
   const closeCodes: number[] = []
   const client = openClient(t, `ws://127.0.0.1:${link.port}/ws?${new URLSearchParams({ user })}`, {
-    ping: true,
-    queue: { messagesPerSecond: Number(rate) },
     WebSocket: class extends WebSocket {
       constructor (url: string, protocols: string[]) {
         super(url, protocols, { origin, headers: { cookie } })
