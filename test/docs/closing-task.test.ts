@@ -50,7 +50,7 @@ for (const shutdownMessages of ['drop', 'finish'] as const) {
 }
 
 // The close frame is sent before the signal is aborted, so this needs `await ws.drained()`.
-test("a drain with 'finish' loses no message of a client without handover", async (t, clock) => {
+test("a drain with 'finish' loses no message of a plain client", async (t, clock) => {
   const finished = gate()
   let taskSignal!: AbortSignal
   function work (signal: AbortSignal): Promise<void> {

@@ -7,7 +7,7 @@ import { startUntyped } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 import { evaluateBlock, procedure } from './procedure-blocks.ts'
 
-/** Connects the guide's client, with more options for its queue, and takes it offline. */
+/** Connects the guide's client, with options for its queue, and takes it offline. */
 async function goOffline (t: Test, queue = {}) {
   const received: unknown[] = []
   const { port } = await startUntyped(t, {
@@ -18,10 +18,7 @@ async function goOffline (t: Test, queue = {}) {
     }
   })
   const proxy = await startProxy(t, port)
-  const connect = (_url: string, options: { queue: object }) => {
-    const url = `ws://127.0.0.1:${proxy.port}/`
-    return openClient(t, url, { ...options, queue: { ...options.queue, ...queue } })
-  }
+  const connect = () => openClient(t, `ws://127.0.0.1:${proxy.port}/`, { queue })
   const { client, sendCursor } = await evaluateBlock(
     'guides/client', 'sendCursor', '{ client, sendCursor }', { connect }
   )

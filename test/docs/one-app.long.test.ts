@@ -7,7 +7,6 @@ import { startProxy, type Proxy } from '../helpers/proxy.ts'
 import type { TestServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 import { startNode, type Deployment } from './one-app.ts'
-import { readPage } from './pages.ts'
 import { inboxOf, readChecklist } from './published-code.ts'
 import type { Library } from './tutorial-steps.ts'
 

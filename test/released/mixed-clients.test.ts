@@ -23,14 +23,13 @@ for (const { direction, from: { client: library }, to } of loadDirections(t)) {
     })
   }
 
-  void t.test(`a handover ${direction} loses no message`, async (t) => {
+  void t.test(`a deploy ${direction} handles each message once`, async (t) => {
     const before = await startServer(t, to.server)
     const after = await startServer(t, to.server)
     after.handlers.open()
     const urls = [before.url, after.url]
-    const echoes: unknown[] = []
     const client = library.connect<any>(() => urls.shift()!, {
-      WebSocket, handover: true, firstWaitMs: 5, onMessage: (message) => echoes.push(message)
+      WebSocket, handover: true, firstWaitMs: 5
     })
     t.teardown(() => client.close())
     for (const n of [1, 2, 3]) client.send(n)
@@ -42,27 +41,29 @@ for (const { direction, from: { client: library }, to } of loadDirections(t)) {
     await draining
     client.send(5)
 
-    await until(() => echoes.length >= 5)
-    t.strictSame(echoes, [1, 2, 3, 4, 5])
+    await until(() => after.handled.includes(5))
+    t.strictSame([before.handled, after.handled], [[1, 2, 3, 4], [5]])
     t.strictSame([...before.problems, ...after.problems], [])
   })
 }
 
-/** Starts a server with procedures. It echoes each other message, once `handlers` is open. */
+/** Starts a server with procedures. It records each other message, once `handlers` is open. */
 async function startServer (t: Test, library: ServerLibrary) {
   const { createProcedure, typed } = library
+  // The baseline waits half of `terminateTimeoutMs` for a handover that our client never confirms.
   const { app, problems } = await createNode(t, library, {
-    longPolling: true, shutdownMessages: 'finish', terminateTimeoutMs: 60_000
+    longPolling: true, shutdownMessages: 'finish', terminateTimeoutMs: 10_000
   })
+  const handled: number[] = []
   const handlers = gate()
   t.teardown(handlers.open)
   const procedure = createProcedure()
   app.get('/', {
-    schema: { websocket: { receive: typed<number>(), send: typed<number>() } },
+    schema: { websocket: { receive: typed<number>() } },
     websocketHandler: {
-      async handleIn (n, _state, ws) {
+      async handleIn (n) {
         await handlers.opened
-        return ws.push(n)
+        handled.push(n)
       },
       procedures: {
         echo: procedure.query({ input: typed<object>(), handler: (input) => input }),
@@ -74,5 +75,5 @@ async function startServer (t: Test, library: ServerLibrary) {
       }
     }
   })
-  return { app, url: await listen(app), handlers, problems }
+  return { app, url: await listen(app), handled, handlers, problems }
 }

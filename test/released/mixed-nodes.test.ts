@@ -205,7 +205,8 @@ function defineProcedures ({ createProcedure, topic, typed }: ServerLibrary) {
 }
 
 function openApi (t: Test, library: ClientLibrary, { url }: Node): any {
-  const client = library.connect<any>(url, { WebSocket, ping: true })
+  // A node of the baseline warns about the parameter of `handover`, unless it has 'finish'.
+  const client = library.connect<any>(url, { WebSocket, ping: true, handover: false })
   t.teardown(() => client.close())
   return library.createApi(client)
 }
