@@ -14,11 +14,11 @@ const PAGE = `
   worker.onmessage = ({ data }) => { window.clientStatus = data }`
 
 // With this backoff, only a forwarded event makes the client reconnect.
+const BACKOFF = '{ firstWaitMs: 1e9, maxWaitMs: 1e9 }'
 const WORKER = `
   Math.random = () => 0.5
   ${findCodeBlock(REFERENCE, "data === 'wake'")
-    .replace("'wss://example.com/chat'", "'ws://' + location.host + '/chat'")
-    .replace('ping: true', 'ping: true, firstWaitMs: 1e9, maxWaitMs: 1e9')}
+    .replace("'wss://example.com/chat'", `'ws://' + location.host + '/chat', ${BACKOFF}`)}
   client.subscribe(({ status }) => postMessage(status))`
 
 async function start (t: Test) {

@@ -109,7 +109,7 @@ for (const [name, method] of Object.entries(METHODS)) {
     const failure = errorOf(apiOf(client).whoami())
     browser.user = 'bob'
     proxy.reconnect()
-    t.hasStrict(await failure, { code: 'lost' })
+    t.hasStrict(await failure, { code: 'closed', sent: false })
     t.strictSame(await untilClosed(client), { code: 4401, reason: 'another user is logged in' })
   })
 
