@@ -3,7 +3,7 @@ import t, { type Test } from 'tap'
 import { typed } from '../../src/index.ts'
 import { findCodeBlock, openClient, type AnyClient } from '../example/helpers.ts'
 import { connect } from '../helpers/client.ts'
-import { startUntyped } from '../helpers/server.ts'
+import { startRoute, startUntyped } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
 import { runBlock, runCode } from './run-block.ts'
 
@@ -69,7 +69,7 @@ void t.test('the server sends the receipts that the wire protocol shows', async 
 void t.test('a request gets two receipts, and a goodbye the final one', async (t) => {
   const handler = gate()
   t.teardown(handler.open)
-  const { url } = await startUntyped(t, { websocketHandler: { handleIn: () => handler.opened } })
+  const { url } = await startRoute(t, { handleIn: () => handler.opened })
   const client = await connect(t, url(`/?${TOKEN}`))
   await client.next()
 
