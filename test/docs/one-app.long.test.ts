@@ -7,7 +7,6 @@ import { startProxy, type Proxy } from '../helpers/proxy.ts'
 import type { TestServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 import { startNode, type Deployment } from './one-app.ts'
-import { readPage } from './pages.ts'
 import { inboxOf, readChecklist } from './published-code.ts'
 import type { Library } from './tutorial-steps.ts'
 
@@ -154,14 +153,11 @@ async function openTab (t: Test, link: Proxy, user: string, cookie: string) {
   return { user, cookie, link, client, api: apiOf(client), closeCodes, rooms, lobby, inbox }
 }
 
-/** Connects as a page of the checklist's origin, with the rate that it advises for clients. */
+/** Connects as a page of the checklist's origin. */
 async function connectAs (t: Test, link: Proxy, user: string, cookie: string) {
   const { checkOrigin: [origin] } = await readChecklist()
-  const [, rate] = /messagesPerSecond: (\d+)/.exec(readPage('docs/deployment/security.md'))!
   const closeCodes: number[] = []
   const client = openClient(t, `ws://127.0.0.1:${link.port}/ws?${new URLSearchParams({ user })}`, {
-    ping: true,
-    queue: { messagesPerSecond: Number(rate) },
     WebSocket: class extends WebSocket {
       constructor (url: string, protocols: string[]) {
         super(url, protocols, { origin, headers: { cookie } })
