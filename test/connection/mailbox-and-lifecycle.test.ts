@@ -235,11 +235,11 @@ const finishingPlan = fc.record({
   ...lifetime,
   ops: fc.tuple(
     fc.array(op, { maxLength: 3 }),
-    fc.array(fc.oneof(...weigh<Op>([8, op], [1, only('confirm', 'confirm', 'close', 'fin')])), {
+    fc.array(fc.oneof(...weigh<Op>([8, op], [1, only('request', 'request', 'close', 'fin')])), {
       maxLength: 12, size: 'max'
     })
   ).map(([before, during]) => [...before, { type: 'drain' }, ...during]),
-  shutdown: from('finish', 'handover')
+  shutdown: from('finish', 'receipts')
 })
 
 void t.test('random operations on a connection match the model', async (t) => {

@@ -13,11 +13,12 @@ export interface Op {
   code?: number | undefined
 }
 
-interface MailboxItem { kind: string, id: string, script: Script }
+/** `frame` is the number of a data frame of the client. */
+interface MailboxItem { kind: string, id: string, script: Script, frame?: number }
 
-/** `handover` is `shutdownMessages: 'finish'` with a client that has sent `TOKEN` in its URL. */
-export type Shutdown = 'drop' | 'finish' | 'handover'
-export const TOKEN = 'websock-handover=1'
+/** `receipts` is `shutdownMessages: 'finish'` with a client that has sent `TOKEN` in its URL. */
+export type Shutdown = 'drop' | 'finish' | 'receipts'
+export const TOKEN = 'websock-handover=1r'
 
 export const INFO: Script = { async: false, infos: 0, outcome: 'push' }
 
@@ -27,7 +28,7 @@ const FAILURES = ['throw', 'no result', 'bad code']
 
 /**
  * A model of one connection's documented behaviour. It predicts the callback calls with their
- * states, and the frames on the wire.
+ * states, and the frames on the wire. Of the receipts, it predicts only the final one.
  */
 export class LifeModel {
   readonly log: string[] = []
@@ -38,7 +39,12 @@ export class LifeModel {
   halfClosed = false
   /** True during a shutdown with `finish`. */
   #finishes = false
-  #hasHandedOver = false
+  /** The number of the client's latest data frame, and the last one that may reach a callback. */
+  #read = 0
+  #lastAdmitted = Infinity
+  readonly #receipt: { done: number, begun: number, failed?: number[] } = { done: 0, begun: 0 }
+  /** The frames that a shutdown has set aside for the client's next connection. */
+  readonly #setAside: MailboxItem[] = []
   #hasPeerEnded = false
   /** True if the server closes the connection once the running callback has finished. */
   #drains = false
@@ -56,7 +62,7 @@ export class LifeModel {
 
   post (letter: MailboxItem): void {
     if (this.ended || this.#drains || (this.halfClosed && letter.kind === 'ping')) return
-    this.#waiting.push(letter)
+    this.#waiting.push(letter.kind === 'frame' ? { ...letter, frame: ++this.#read } : letter)
     if (this.running === undefined) this.release()
   }
 
@@ -80,6 +86,9 @@ export class LifeModel {
   end (reason: string, frame: string): void {
     const first = !this.ended
     this.#begin(reason, () => false)
+    if (this.#open && this.shutdown === 'receipts') {
+      this.wire.push(`text ${TOKEN}${JSON.stringify(this.#receipt)}`)
+    }
     if (this.#open) this.wire.push(frame)
     this.#open = false
     if (first && this.running === undefined) this.#terminate()
@@ -93,7 +102,7 @@ export class LifeModel {
     if (this.ended || this.#finishes) return
     if (this.shutdown !== 'drop') {
       this.#finishes = true
-      if (this.shutdown === 'handover') this.wire.push(`text ${TOKEN}`)
+      if (this.shutdown === 'receipts') this.#lastAdmitted = this.#read
       return this.#finishIfIdle()
     }
     this.#drains = this.running !== undefined
@@ -102,17 +111,22 @@ export class LifeModel {
     this.#staged = []
   }
 
-  /** The client sends its token. That has an effect only after the server has sent it. */
-  confirm (): void {
-    this.#hasHandedOver ||= this.#finishes
-    this.#finishIfIdle()
+  /** The client asks for a receipt, in a frame that has a number too. */
+  requestReceipt (): void { this.#read++ }
+
+  /** The parser rejects the next frame. */
+  rejectFrame (code: number): void {
+    this.#noteFailure(this.#read + 1)
+    this.end(`error ${code}`, `close ${code}`)
   }
 
-  /** An idle connection sends its close frame, and ends when it also has the peer's. */
+  #noteFailure (frame: number): void { (this.#receipt.failed ??= []).push(frame) }
+
+  /** An idle connection sends its close frame. Without receipts, it then awaits the peer's. */
   #finishIfIdle (): void {
     const isIdle = this.running === undefined && this.#waiting.length + this.#staged.length === 0
     if (!this.#finishes || this.ended || !isIdle) return
-    if (this.shutdown === 'handover' && !this.#hasHandedOver) return
+    if (this.shutdown === 'receipts') return this.end('shutdown', 'close 1012')
     if (this.#open) this.wire.push('close 1012')
     this.#open = false
     this.halfClosed = true
@@ -124,6 +138,8 @@ export class LifeModel {
     if (this.ended) return
     this.#hasPeerEnded = true
     if (this.halfClosed) return this.#finishIfIdle()
+    this.#lastAdmitted = Infinity
+    this.#waiting.unshift(...this.#setAside.splice(0))
     this.#begin(reason, ({ kind }) => kind !== 'info')
     if (frame !== undefined) this.wire.push(frame)
     this.#open = open
@@ -143,6 +159,11 @@ export class LifeModel {
       if (letter === undefined) {
         letter = this.running = this.#waiting.shift()
         if (letter === undefined) return this.#finishIfIdle()
+        if ((letter.frame ?? 0) > this.#lastAdmitted) {
+          this.#setAside.push(letter)
+          continue
+        }
+        this.#receipt.begun = letter.frame ?? this.#receipt.begun
         this.log.push(`${letter.kind} ${letter.id}, state ${this.#state}`)
         if (letter.script.async) return
       }
@@ -153,7 +174,7 @@ export class LifeModel {
     }
   }
 
-  #finish ({ kind, id, script: { infos, outcome } }: MailboxItem): void {
+  #finish ({ kind, id, frame, script: { infos, outcome } }: MailboxItem): void {
     this.log.push(`ends ${id}`)
     for (let i = 0; i < infos; i++) {
       const taken = this.offer({ kind: 'info', id: `${id}.${i}`, script: INFO })
@@ -164,9 +185,12 @@ export class LifeModel {
       if (['unsendable', 'bad code'].includes(outcome)) this.#state = id
     }
     // After the close nothing is sent, so no message is unsendable.
-    if (FAILURES.includes(outcome) || (outcome === 'unsendable' && this.#open)) {
-      return this.end('error 1011', 'close 1011')
+    const hasFailed = FAILURES.includes(outcome) || (outcome === 'unsendable' && this.#open)
+    if (frame !== undefined) {
+      this.#receipt.done = frame
+      if (hasFailed || outcome === 'error') this.#noteFailure(frame)
     }
+    if (hasFailed) return this.end('error 1011', 'close 1011')
     if (!['nothing', 'push', 'detail'].includes(outcome)) this.#state = id
     const messages = [...MESSAGES[outcome] ?? ''].map((end) => `text ${id}${end}`)
     if (this.#open) this.wire.push(...messages)

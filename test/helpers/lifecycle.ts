@@ -125,13 +125,15 @@ export async function runPlan (world: World, plan: Plan) {
   await life.finish()
   if (life.drained !== undefined) world.server = undefined
   // Pongs are only the responses to the test's synchronization pings.
-  const frames = wire(life.client).filter((frame) => !frame.startsWith('pong'))
+  const frames = wire(life.client)
+    .filter((frame) => !frame.startsWith('pong'))
+    .filter((frame) => !frame.includes(TOKEN) || frame.includes('"begun"'))
   const { log, wire: expected } = life.model
   const real = { log: trace.log, wire: frames }
   return { real, model: { log, wire: expected }, wasHalfClosed: life.model.halfClosed }
 }
 
-const BY_THE_CLIENT = ['packet', 'unmasked', 'bad text', 'confirm', 'close', 'fin', 'reset']
+const BY_THE_CLIENT = ['packet', 'unmasked', 'bad text', 'request', 'close', 'fin', 'reset']
 
 class Life {
   readonly model: LifeModel
@@ -155,7 +157,7 @@ class Life {
   async begin (n: number): Promise<number> {
     const { init, ops: [first], eager, shutdown } = this.trace.plan
     const route = shutdown === 'drop' ? '/drop' : '/finish'
-    const head = handshake(`${route}?n=${n}${shutdown === 'handover' ? `&${TOKEN}` : ''}`)
+    const head = handshake(`${route}?n=${n}${shutdown === 'receipts' ? `&${TOKEN}` : ''}`)
     this.#offset = this.#unreadBytes + head.length
     this.trace.scripts.set('0', init)
     this.model.post({ kind: 'init', id: '0', script: init })
@@ -216,16 +218,16 @@ class Life {
       case 'drain':
         this.drained ??= this.server.app.websock.drain()
         return model.drain()
-      case 'confirm':
-        if (model.shutdown !== 'handover') return
+      case 'request':
+        if (model.shutdown !== 'receipts') return
         client.write(text(TOKEN))
-        return model.confirm()
+        return model.requestReceipt()
       case 'unmasked':
         client.write(frame(1, 'a', { masked: false }))
-        return model.end('error 1002', 'close 1002')
+        return model.rejectFrame(1002)
       case 'bad text':
         client.write(frame(1, Buffer.from([0xff])))
-        return model.end('error 1007', 'close 1007')
+        return model.rejectFrame(1007)
       case 'close':
         client.write(closeFrame(op.code))
         model.peerEnd(`remote ${op.code ?? 1005}`, { frame: `close ${op.code ?? ''}`.trimEnd() })
