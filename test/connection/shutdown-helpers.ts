@@ -6,7 +6,13 @@ import {
 import { gate, until } from '../helpers/until.ts'
 import type { FrozenClock } from '../pubsub/frozen-clock.ts'
 
-export const TOKEN = 'websock-handover=123456789012345'
+/** The token of a client that resends what the server has not begun. */
+export const TOKEN = 'websock-handover=123456789012345r'
+/** The token of a client with `onOpen`, which may be unable to. */
+export const ON_OPEN_TOKEN = 'websock-handover=123456789012345f'
+
+/** A receipt, as `wire` shows it. */
+export const receipt = (token: string, fields: object) => `text ${token}${JSON.stringify(fields)}`
 
 /** For tests on the real clock, in which no time limit may expire. */
 export const PATIENT = { terminateTimeoutMs: 600_000, closeTimeoutMs: 600_000 }

@@ -6,7 +6,7 @@ import { frame } from '../helpers/raw.ts'
 import { startServer, startUntyped } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
 import { test } from '../pubsub/frozen-clock.ts'
-import { pass, PATIENT, pause, Recorder } from './shutdown-helpers.ts'
+import { pass, PATIENT, pause, receipt, Recorder, TOKEN } from './shutdown-helpers.ts'
 
 const DROP = { ...PATIENT, shutdownMessages: 'drop' } as const
 
@@ -58,6 +58,48 @@ for (const [name, close] of Object.entries(CLOSES)) {
     await drained
     t.equal((await route.closingEntry())['messagesUnhandled'], 2)
     t.strictSame(route.warnings, [], 'a later shutdown is not blamed')
+  })
+}
+
+/** After a code that makes the client reconnect, it resends the messages, so none is lost. */
+const CLOSES_WITH_RECEIPTS: Record<string, [(route: Recorder) => unknown, number | undefined]> = {
+  'ws.close': [({ ws }) => ws.close(), 3],
+  'a kick': [({ server, ws }) => server.app.websock.ref(ws.id).close(4000), 3],
+  'a close with 1013': [({ ws }) => ws.close(1013), undefined],
+  'a failure': [({ ws }) => ws.send(5), undefined]
+}
+
+for (const [name, [close, counted]] of Object.entries(CLOSES_WITH_RECEIPTS)) {
+  void t.test(`with receipts, ${name} counts ${counted ?? 'no'} messages`, async (t) => {
+    const route = await new Recorder().start(t, PATIENT, {}, `/?${TOKEN}`)
+    await route.send('slow', 'a', 'b')
+    close(route)
+    await route.untilCloseFrame()
+    await route.send('crossing')
+    route.release()
+    await route.sendClose()
+    t.equal((await route.closingEntry())['messagesUnhandled'], counted)
+    t.equal(route.wire.at(-2), receipt(TOKEN, { done: 0, begun: 1 }))
+    t.strictSame(route.events.slice(0, -1), ['slow'])
+  })
+}
+
+for (const [outcome, options, counted] of [
+  ['hands back what a hung callback has blocked', {}, undefined],
+  ['counts what it cannot hand back to a dead client', { heartbeatTimeoutMs: 500 }, 2]
+] as const) {
+  test(`a shutdown ${outcome}`, async (t, clock) => {
+    const limits = { ...PATIENT, heartbeatIntervalMs: 500, heartbeatTimeoutMs: 60_000, ...options }
+    const route = await new Recorder().start(t, limits, {}, `/?${TOKEN}`)
+    await route.send('slow', 'a')
+    const drained = route.server.app.websock.drain({ timeoutMs: 3000 })
+    await route.send('b')
+    await pass(clock, 3000)
+    route.release()
+    await clock.runUntilSettled(drained)
+    t.equal((await route.closingEntry())['messagesUnhandled'], counted)
+    await until(() => route.client.socket.closed)
+    t.equal(route.wire.includes(receipt(TOKEN, { done: 0, begun: 1 })), counted === undefined)
   })
 }
 
@@ -177,7 +219,7 @@ for (const [shutdownMessages, queued, expected] of [
 }
 
 test('replace() resolves with false if drain.timeoutMs has dropped messages', async (t, clock) => {
-  const route = await new Recorder().start(t, { ...PATIENT, shutdownMessages: 'finish' })
+  const route = await new Recorder().start(t, PATIENT)
   await route.send('slow', 'a')
   const drained = route.server.app.websock.drain({ timeoutMs: 1000 })
   await pass(clock, 1000)
