@@ -1,4 +1,4 @@
-// What a page with `handover` goes through during a restart, in any browser.
+// What a page with the default client goes through during a restart, in any browser.
 import { join } from 'node:path'
 import { buildSync } from 'esbuild'
 import type { FastifyInstance } from 'fastify'
@@ -24,7 +24,6 @@ export interface Departure {
 }
 
 export const TRANSPORTS: readonly Page.Transport[] = ['WebSocket', 'long polling']
-/** Slower than the pace of a client's backlog, which would otherwise grow on a busy machine. */
 export const PATTERNS = {
   'steady traffic': { intervalMs: 40, size: 1 },
   bursts: { intervalMs: 1200, size: 30 }
@@ -62,8 +61,8 @@ export async function restartUnderTraffic (
   t.strictSame(site.warnings, [])
 }
 
-/** Leaves the page while its client holds messages for the next node. */
-export async function leaveWhileHolding (
+/** Leaves the page while a node that is shutting down has set its messages aside for the next. */
+export async function leaveDuringShutdown (
   t: Test, openTab: OpenTab, transport: Page.Transport, { leave, lastEvent }: Departure
 ): Promise<{ site: Site, tab: Tab }> {
   const write = gate()
@@ -73,20 +72,22 @@ export async function leaveWhileHolding (
   await tab.call('open', site.socketUrl, transport, 1)
   await tab.call('sendAt', lastEvent)
   const old = await site.replaceNode()
-  const countReceived = () => old.app.websock.stats().routes['/library']!.messagesReceived
+  const readStats = () => old.app.websock.stats().routes['/library']!
+  const countReceived = () => readStats().messagesReceived
   const receivedBefore = countReceived()
 
   // The handler of this message keeps the old node from sending its close frame.
   await tab.call('send')
   await waitFor(() => countReceived() > receivedBefore)
   const closing = old.app.close()
-  await untilAnswered(() => tab.call('send'), ({ result }) => result === 'queued', TIMEOUT_MS)
-  const held = await tab.call('send')
-  t.equal(held.result, 'queued')
+  const setAside = await tab.call('send')
+  t.equal(setAside.result, 'sent')
 
   await leave(tab)
-  const count = held.n + 1
+  const count = setAside.n + 1
   await waitFor(() => countReceived() >= receivedBefore + count)
+  // Until the node knows that the page has left, it would hand the messages back.
+  await waitFor(() => readStats().connections.open === 0)
   write.open()
   await closing
   t.strictSame(site.stored.map(({ n }) => n), Array.from({ length: count }, (_, n) => n + 1))
@@ -166,7 +167,6 @@ export class Site {
     const node = await startServer(this.#t, (app) => addRoutes(app as FastifyInstance, store), {
       fastify: { forceCloseConnections: true },
       websock: {
-        shutdownMessages: 'finish',
         terminateTimeoutMs: TIMEOUT_MS,
         drain: { timeoutMs: TIMEOUT_MS },
         longPolling: true,

@@ -1,10 +1,10 @@
-// Chromium answers a close frame before the page hears of it, so only a handover saves messages.
+// Chromium answers a close frame before the page hears of it, so only receipts save messages.
 import { chromium, type Browser } from 'playwright-core'
 import t from 'tap'
 import { findProgram, skipWithout } from '../helpers/browser.ts'
 import { untilAnswered } from '../helpers/until.ts'
 import {
-  leaveWhileHolding, PATTERNS, restartUnderTraffic, TRANSPORTS, type Departure, type OpenTab
+  leaveDuringShutdown, PATTERNS, restartUnderTraffic, TRANSPORTS, type Departure, type OpenTab
 } from './browser-scenarios.ts'
 import { countFigures } from './figures.ts'
 
@@ -49,16 +49,16 @@ for (const transport of TRANSPORTS) {
     }, (t) => restartUnderTraffic(t, openTab, transport, pattern))
   }
 
-  void t.test(`${transport}: a page that is unloaded sends what it holds`, {
+  void t.test(`${transport}: a page that is unloaded during a shutdown loses nothing`, {
     ...options
   }, async (t) => {
-    await leaveWhileHolding(t, openTab, transport, UNLOAD)
+    await leaveDuringShutdown(t, openTab, transport, UNLOAD)
   })
 
-  void t.test(`${transport}: a page that is cached sends it too, once`, {
+  void t.test(`${transport}: a page that is cached loses nothing, and resends nothing`, {
     ...options
   }, async (t) => {
-    const { site, tab } = await leaveWhileHolding(t, openTab, transport, CACHE)
+    const { site, tab } = await leaveDuringShutdown(t, openTab, transport, CACHE)
     const sentBefore = site.stored.length
     await tab.run('history.back()')
     await untilAnswered(() => tab.evaluate('typeof page'), (type) => type === 'object', 60_000)

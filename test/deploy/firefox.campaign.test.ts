@@ -3,14 +3,14 @@ import t from 'tap'
 import { Firefox } from '../example/firefox.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import {
-  leaveWhileHolding, PATTERNS, restartUnderTraffic, TRANSPORTS, type Departure, type OpenTab
+  leaveDuringShutdown, PATTERNS, restartUnderTraffic, TRANSPORTS, type Departure, type OpenTab
 } from './browser-scenarios.ts'
 
 const options = { skip: skipWithout('firefox-esr'), timeout: 400_000 }
 /** Firefox logs it like an uncaught error when Fastify rejects a request while it closes. */
 const REJECTED_POLL = /^Cross-Origin Request Blocked.*Status code: 503/
 
-void t.test('a handover in Firefox', { ...options }, async (t) => {
+void t.test('a restart in Firefox', { ...options }, async (t) => {
   const firefox = await Firefox.start(t)
   /** The id of the open tab. */
   let context: string | undefined
@@ -50,8 +50,8 @@ void t.test('a handover in Firefox', { ...options }, async (t) => {
     }
 
     for (const [name, departure] of Object.entries(departures)) {
-      await t.test(`${transport}: ${name} sends what is held`, async (t) => {
-        await leaveWhileHolding(t, openTab, transport, departure)
+      await t.test(`${transport}: ${name} during a shutdown loses nothing`, async (t) => {
+        await leaveDuringShutdown(t, openTab, transport, departure)
       })
     }
   }

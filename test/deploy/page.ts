@@ -13,14 +13,11 @@ const RENDER_MS = 8
 
 const clients: Traffic[] = []
 
-/** Connects the clients, with limits that a slow machine does not reach. */
+/** Connects default clients. Their calls have a timeout that a slow machine does not reach. */
 export async function open (url: string, transport: Transport, count: number): Promise<void> {
   for (let client = 0; client < count; client++) {
     clients.push(new Traffic(client, openLibraryLink(url, {
       ...transport === 'long polling' && { WebSocket: PollingWebSocket },
-      handover: true,
-      firstWaitMs: 10,
-      queue: { maxMessages: 20_000, messagesPerSecond: 1_000 },
       callTimeoutMs: 120_000
     })))
   }

@@ -9,7 +9,7 @@ interface PendingCall {
   readonly reject: (error: Error) => void
 }
 
-/** A client on plain `ws`, which knows nothing of a handover. */
+/** A client on plain `ws`, which asks for no receipts. */
 export class PlainLink implements Link {
   readonly #url: string
   readonly #random: Random

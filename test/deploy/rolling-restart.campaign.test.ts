@@ -22,9 +22,7 @@ const TRAFFIC_MS = 5_500
  * out, which the figures would count as lost.
  */
 const TIMEOUT_MS = 60_000
-const FINISH = {
-  shutdownMessages: 'finish', terminateTimeoutMs: TIMEOUT_MS, drain: { timeoutMs: TIMEOUT_MS }
-} as const
+const PATIENT = { terminateTimeoutMs: TIMEOUT_MS, drain: { timeoutMs: TIMEOUT_MS } }
 const PATTERNS = {
   'steady traffic': { intervalMs: 40, size: 1 },
   bursts: { intervalMs: 2_000, size: 50 }
@@ -34,7 +32,8 @@ const WARN = 40
 const DRAINING = 'The server is closing: connect again later'
 
 interface Run extends ClusterOptions {
-  readonly handover: boolean
+  /** Options of the library's clients. */
+  readonly client?: { readonly handover: false }
   readonly pattern: Pattern
 }
 
@@ -54,14 +53,14 @@ const random = randomFrom(FUZZ_SEED)
 const testOptions = { skip: skipWithout('nginx'), timeout: 180_000 }
 
 for (const [name, pattern] of Object.entries(PATTERNS)) {
-  void t.test(`${name}: with the options, no message is lost`, { ...testOptions }, async (t) => {
-    const result = await measure(t, { options: FINISH, drainsFirst: true, handover: true, pattern })
+  void t.test(`${name}: by default, no message is lost`, { ...testOptions }, async (t) => {
+    const result = await measure(t, { options: PATIENT, drainsFirst: true, pattern })
     for (const kind of KINDS) {
       t.hasStrict(result[kind], { lost: 0, logged: 0, surplus: 0, outOfOrderOnNode: 0 }, kind)
     }
     // nginx ends a tunnel at the client's FIN, so a plain client can reach the next node while the
     // old one is still handling its messages.
-    t.equal(result.library.outOfOrder, 0, 'with a handover, the order also holds across nodes')
+    t.equal(result.library.outOfOrder, 0, 'with receipts, the order also holds across nodes')
     t.hasStrict(result.library, { unanswered: 0, unsent: 0 }, 'and each call gets its reply')
     expectServed(t, result.posts)
     t.strictSame(result.warnings, [])
@@ -69,7 +68,10 @@ for (const [name, pattern] of Object.entries(PATTERNS)) {
 
   void t.test(`${name}: with 'drop', losses are logged`, { ...testOptions }, async (t) => {
     const result = await measure(t, {
-      options: { shutdownMessages: 'drop' }, drainsFirst: false, handover: false, pattern
+      options: { shutdownMessages: 'drop' },
+      drainsFirst: false,
+      client: { handover: false },
+      pattern
     })
     expectLoggedLosses(t, result)
     const rejected = result.posts[503] ?? 0
@@ -80,7 +82,7 @@ for (const [name, pattern] of Object.entries(PATTERNS)) {
   })
 }
 
-void t.test('a backlog that outlasts drain.timeoutMs is logged', {
+void t.test('a backlog that outlasts drain.timeoutMs is resent, or else logged', {
   ...testOptions
 }, async (t) => {
   // Each burst takes 1.5 s of the 2 s until the next one.
@@ -88,10 +90,15 @@ void t.test('a backlog that outlasts drain.timeoutMs is logged', {
     options: { drain: { timeoutMs: 500 } },
     writeMs: 30,
     drainsFirst: true,
-    handover: true,
     pattern: PATTERNS.bursts
   })
-  expectLoggedLosses(t, result)
+  t.hasStrict(result.library, { lost: 0, logged: 0, surplus: 0, outOfOrder: 0, unsent: 0 })
+  const { lost, logged, surplus } = result.plain
+  t.ok(logged > 0 && logged <= lost, `plain: the log counts ${logged} of ${lost} losses`)
+  t.equal(surplus, 0, 'plain: no message is handled twice')
+  t.equal(sumDropped(result), logged, 'warnings have the sum')
+  // No server can count what is in transit when the timeout destroys a socket.
+  t.ok(logged === lost || result.warnings.some(({ msg }) => msg.includes('timed out')))
   expectServed(t, result.posts)
 })
 
@@ -102,16 +109,20 @@ function expectLoggedLosses (t: Test, result: Result): void {
     t.equal(logged, lost, `${kind}: the log has their number`)
     t.equal(surplus, 0, `${kind}: no message is handled twice`)
   }
-  const ofDrains = result.warnings.filter(({ msg }) => msg.startsWith('a shutdown has dropped'))
-  t.equal(sumUnhandled(ofDrains), result.library.lost + result.plain.lost, 'warnings have the sum')
+  t.equal(sumDropped(result), result.library.lost + result.plain.lost, 'warnings have the sum')
+}
+
+function sumDropped ({ warnings }: Result): number {
+  return sumUnhandled(warnings.filter(({ msg }) => msg.startsWith('a shutdown has dropped')))
 }
 
 /** Restarts both nodes in turn while the clients send, and prints what has become of that. */
 async function measure (t: Test, run: Run): Promise<Result> {
-  const { handover, pattern, ...clusterOptions } = run
+  const { client: clientOptions, pattern, ...clusterOptions } = run
   const cluster = await startCluster(t, clusterOptions)
-  const library = startClients(t, 0, () =>
-    openLibraryLink(`${cluster.url}/library`, { WebSocket, handover, callTimeoutMs: TIMEOUT_MS }))
+  const library = startClients(t, 0, () => openLibraryLink(`${cluster.url}/library`, {
+    WebSocket, callTimeoutMs: TIMEOUT_MS, ...clientOptions
+  }))
   const plain = startClients(t, CLIENTS_PER_KIND, () =>
     new PlainLink(`${cluster.url}/plain`, random))
   const clients = [...library, ...plain]

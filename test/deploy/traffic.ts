@@ -6,7 +6,7 @@ export interface Numbered {
   readonly n: number
 }
 
-/** A client that reconnects, queues messages while it is offline, and never resends. */
+/** A client that reconnects, and queues messages while it is offline. `Traffic` never resends. */
 export interface Link {
   readonly isOpen: () => boolean
   readonly send: (message: Numbered) => 'sent' | 'queued' | 'refused'
