@@ -31,7 +31,7 @@ void t.test('a restart fails no call of the chat, even without retries', {
   ...withRedis
 }, async (t) => {
   const { server, start, readLobby } = await startServers(t)
-  const api = apiOf(openClient(t, server.ws('/ws/rooms?nick=ann'), { handover: true }))
+  const api = apiOf(openClient(t, server.ws('/ws/rooms?nick=ann')))
   const sent: string[] = []
   const failures: string[] = []
   const finished = new AbortController()
@@ -73,7 +73,7 @@ void t.test('a shutdown handles the chat messages of a plain client', {
   t.strictSame(await readLobby(), sent)
 })
 
-void t.test('the chat page is handed over at a shutdown', {
+void t.test('the chat page gets a final receipt at a shutdown', {
   skip: skipWithout('chromium'), timeout: 120_000
 }, async (t) => {
   const server = await startExample(t)
@@ -84,25 +84,28 @@ void t.test('the chat page is handed over at a shutdown', {
   await page.waitForSelector('#here:text("ann")')
 
   const token = tokenOf(socket.url())
-  const echo = socket.waitForEvent('framesent', ({ payload }) => payload === token)
+  const final = socket.waitForEvent('framereceived', ({ payload }) => payload.includes('"begun"'))
   t.equal(await server.stop(), 0)
-  t.equal((await echo).payload, token)
+  t.match((await final).payload, new RegExp(`^${token}\\{"done":(\\d+),"begun":\\1\\}$`))
 })
 
-void t.test('a demo game of Gossip sends a held message on its next connection', {
+void t.test('a demo game of Gossip resends a message that a shutdown hands back', {
   skip: skipWithout('chromium'), timeout: 120_000
 }, async (t) => {
   const server = await startExample(t)
   const { page } = await openPage(t, 'about:blank')
-  let isHandedOver = false
-  // Stands in for a shutdown that begins just before the reply to the subscription.
+  let isHandedBack = false
+  // Stands in for a shutdown that begins just before the message arrives.
   await page.routeWebSocket(/\/socket\?/, (client) => {
     const upstream = client.connectToServer()
-    upstream.onMessage(async (message) => {
-      if (isHandedOver || !message.includes('channels/subscribe')) return client.send(message)
-      isHandedOver = true
-      client.send(tokenOf(client.url()))
-      client.send(message)
+    let done = 0
+    client.onMessage(async (message) => {
+      if (isHandedBack || !message.includes('channels/send')) {
+        done++
+        return upstream.send(message)
+      }
+      isHandedBack = true
+      client.send(tokenOf(client.url()) + JSON.stringify({ done, begun: done }))
       await client.close({ code: 1012 })
     })
   })
@@ -114,7 +117,7 @@ void t.test('a demo game of Gossip sends a held message on its next connection',
 
   await page.waitForSelector('#talk .message')
   t.strictSame(await page.locator('#talk .text').allInnerTexts(), ['still here'])
-  t.equal(isHandedOver, true)
+  t.equal(isHandedBack, true)
 })
 
 function tokenOf (url: string): string {
