@@ -85,7 +85,7 @@ test('init has only its own timeout', async (t, clock) => {
 })
 
 test('a shutdown keeps its close code', async (t, clock) => {
-  const { app, client } = await startBlocked(t, { handleIn: hang }, { shutdownMessages: 'finish' })
+  const { app, client } = await startBlocked(t, { handleIn: hang })
   void app.websock.drain()
   await clock.runUntil(() => client.closeCode !== undefined)
   t.equal(client.closeCode, 1012)

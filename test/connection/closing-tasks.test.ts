@@ -66,7 +66,7 @@ const DECISIONS: Record<string, [close: (ws: any, client: any) => unknown, frame
 
 for (const [name, [close, frame]] of Object.entries(DECISIONS)) {
   test(`${name} keeps its code after a shutdown has aborted a task`, async (t, clock) => {
-    const { ws, client, outcome } = await start(t, clock, { shutdownMessages: 'finish' })
+    const { ws, client, outcome } = await start(t, clock)
     const cleanedUp = gate()
     ws.run(() => cleanedUp.opened)
     void ws.server.websock.drain()

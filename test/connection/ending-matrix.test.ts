@@ -10,7 +10,7 @@ import { HTTPS, startServer, type Teardown, type TestServer } from '../helpers/s
 import { LONG } from '../helpers/scale.ts'
 import { until } from '../helpers/until.ts'
 import { test, type FrozenClock } from '../pubsub/frozen-clock.ts'
-import { pass } from './shutdown-helpers.ts'
+import { pass, TOKEN } from './shutdown-helpers.ts'
 
 /*
  * Combines every cause of a close with every kind of peer, handler and stream. Time passes only
@@ -23,8 +23,8 @@ const HANDLERS = {
   'is idle': 'idle', runs: 'return', 'returns a stop': 'stop', throws: 'throw', 'never returns': ''
 }
 const STREAMS = LONG
-  ? ['TCP', 'TLS', 'permessage-deflate', 'injectWS'] as const
-  : ['TCP', 'injectWS'] as const
+  ? ['TCP', 'TCP with receipts', 'TLS', 'permessage-deflate', 'injectWS'] as const
+  : ['TCP', 'TCP with receipts', 'injectWS'] as const
 
 interface Case {
   trigger: string
@@ -111,6 +111,8 @@ function closeCodeOf ({ trigger, handler }: Case): number | undefined {
 class Trace {
   readonly handled: string[] = []
   readonly reasons: object[] = []
+  /** How many messages have reached `handleIn`. */
+  begun = 0
   ws: any
   socket: Duplex | undefined
   release = (): void => {}
@@ -121,6 +123,8 @@ class Trace {
 type Peer = Record<'close' | 'fin' | 'reset' | 'stopReading' | 'flood', () => void> & {
   send: (messages: readonly string[]) => void
   closeCode: () => number | undefined
+  /** The field `begun` of the final receipt. */
+  begun: () => number | undefined
 }
 
 interface Running { server: TestServer, traces: Trace[] }
@@ -149,6 +153,7 @@ async function start (t: Teardown, stream: Case['stream']): Promise<Running> {
           },
           handleIn ({ data }, trace, ws) {
             const [word, mode] = String(data).split(' ')
+            trace.begun++
             if (word === 'x') return
             trace.handled.push(String(word))
             if (word === 'fill') return ws.push(FILLING)
@@ -186,8 +191,10 @@ async function connect (
   const raw = stream === 'TLS' ? await connectRawTls(t, port) : await connectRaw(t, port)
   const { socket } = raw
   const deflates = stream === 'permessage-deflate'
-  raw.write(handshake(path, deflates ? { 'Sec-WebSocket-Extensions': stream } : {}))
-  await raw.until((client) => client.frames().length === 1)
+  const hasReceipts = stream === 'TCP with receipts'
+  const target = hasReceipts ? `${path}&${TOKEN}` : path
+  raw.write(handshake(target, deflates ? { 'Sec-WebSocket-Extensions': stream } : {}))
+  await raw.until((client) => client.frames().length === (hasReceipts ? 2 : 1))
   return {
     send: (messages) => { raw.write(Buffer.concat(messages.map(text))) },
     close: () => { raw.write(closeFrame(3001, 'bye')) },
@@ -199,7 +206,11 @@ async function connect (
     },
     stopReading: () => { socket.pause() },
     flood: () => flood(socket),
-    closeCode: () => raw.frames().find(({ opcode }) => opcode === 8)?.payload.readUInt16BE()
+    closeCode: () => raw.frames().find(({ opcode }) => opcode === 8)?.payload.readUInt16BE(),
+    begun () {
+      const last = String(raw.frames().findLast(({ opcode }) => opcode === 1)?.payload)
+      return last.startsWith(TOKEN) ? JSON.parse(last.slice(TOKEN.length)).begun : undefined
+    }
   }
 }
 
@@ -219,7 +230,8 @@ async function inject (t: Teardown, app: TestServer['app'], path: string): Promi
     reset: () => client.terminate(),
     stopReading: () => client.pause(),
     flood: () => flood(client._socket),
-    closeCode: () => closeCode
+    closeCode: () => closeCode,
+    begun: () => undefined
   }
 }
 
@@ -275,7 +287,12 @@ async function perform (
   const waits = one.handler === 'never returns' && one.trigger !== 'the server drains'
   const minMs = waits ? TERMINATE_TIMEOUT_MS / (byThePeer ? 2 : 1) : 0
   t.ok(trace.terminatedAt - trace.abortedAt >= minMs, `${label}: terminate comes in time`)
-  if (one.peer === 'reads') t.equal(peer.closeCode(), code, `${label}: code`)
+  if (one.peer !== 'reads') return
+  t.equal(peer.closeCode(), code, `${label}: code`)
+  // No receipt can follow the peer's own close frame.
+  const getsReceipt =
+    one.stream === 'TCP with receipts' && code !== undefined && one.trigger !== 'the peer closes'
+  t.equal(peer.begun(), getsReceipt ? trace.begun : undefined, `${label}: final receipt`)
 }
 
 function listCases (trigger: string, stream: Case['stream']): Case[] {

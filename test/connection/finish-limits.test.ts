@@ -1,16 +1,14 @@
-// The time limits of a shutdown with `shutdownMessages: 'finish'`, on a frozen clock.
+// The time limits of a shutdown with default options, on a frozen clock.
 import { Type } from 'typebox'
 import { createProcedure } from '../../src/index.ts'
 import { connect, connectAndSend } from '../helpers/client.ts'
 import { startServer, startUntyped } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 import { test } from '../pubsub/frozen-clock.ts'
-import { pass, pause, Recorder, TOKEN } from './shutdown-helpers.ts'
-
-const FINISH = { shutdownMessages: 'finish' } as const
+import { ON_OPEN_TOKEN, pass, pause, receipt, Recorder, TOKEN } from './shutdown-helpers.ts'
 
 test('a busy client gets the close frame after half of the time', async (t, clock) => {
-  const route = await new Recorder().start(t, FINISH, { handleIn: () => pause(1000) })
+  const route = await new Recorder().start(t, {}, { handleIn: () => pause(1000) })
   await route.send(...'abcd')
   void route.drain()
   await pass(clock, 3000)
@@ -22,19 +20,27 @@ test('a busy client gets the close frame after half of the time', async (t, cloc
   t.strictSame(route.events, [...'abcd', 'terminate shutdown'])
 })
 
-test('a client that has confirmed the handover gets all its replies', async (t, clock) => {
-  const handler = { handleIn: () => pause(1000) }
-  const route = await new Recorder().start(t, FINISH, handler, `/?${TOKEN}`)
-  await route.send(...'abcd')
-  void route.drain()
-  await route.send(TOKEN)
-  await pass(clock, 4000)
-  await route.untilCloseFrame()
-  t.strictSame(route.wire.slice(-2), ['text got d', 'close 1012'])
-})
+for (const [title, token, handled] of [
+  ['a client that resends gets its queue back after half of the time', TOKEN, [...'abc']],
+  ['a client with onOpen gets all its replies', ON_OPEN_TOKEN, [...'abcd']]
+] as const) {
+  test(title, async (t, clock) => {
+    const route = await new Recorder().start(t, {}, { handleIn: () => pause(1000) }, `/?${token}`)
+    await route.send(...'abcd')
+    void route.drain()
+    await pass(clock, 4000)
+    await route.untilCloseFrame()
+    t.strictSame(route.wire.slice(1), [
+      ...handled.map((message) => `text got ${message}`),
+      receipt(token, { done: handled.length, begun: handled.length }),
+      'close 1012'
+    ])
+    t.strictSame(route.events, [...handled, 'terminate shutdown'])
+  })
+}
 
 test('counts what is left at the time limit, also if it was not read', async (t, clock) => {
-  const options = { ...FINISH, maxMailboxLength: 2 }
+  const options = { maxMailboxLength: 2 }
   const route = await new Recorder().start(t, options, { handleIn: () => pause(1100) })
   await route.send(...'x'.repeat(60))
   const drained = route.server.app.websock.drain({ timeoutMs: 100_000 })
@@ -56,7 +62,7 @@ for (const [limit, options] of Object.entries({
   'the heartbeat': { heartbeatIntervalMs: 500, heartbeatTimeoutMs: 500 }
 })) {
   test(`${limit} does not end a backlog behind the close frame`, async (t, clock) => {
-    const route = await new Recorder().start(t, { ...FINISH, ...options })
+    const route = await new Recorder().start(t, options)
     void route.drain()
     await route.untilCloseFrame()
     await route.send('slow', 'a')
@@ -70,21 +76,29 @@ for (const [limit, options] of Object.entries({
   })
 }
 
-for (const path of ['/', `/?${TOKEN}`]) {
-  test(`a silent client of ${path} costs 5 s, and no callback is blamed`, async (t, clock) => {
-    const route = await new Recorder().start(t, FINISH, {}, path)
-    void route.drain()
-    await pass(clock, 4900)
-    t.strictSame(route.events, [])
-    await pass(clock, 100)
-    await route.closingEntry()
-    t.strictSame(route.events, ['terminate shutdown'])
-    t.strictSame(route.warnings, [])
-  })
-}
+test('a silent client costs 5 s, and no callback is blamed', async (t, clock) => {
+  const route = await new Recorder().start(t, {})
+  void route.drain()
+  await pass(clock, 4900)
+  t.strictSame(route.events, [])
+  await pass(clock, 100)
+  await route.closingEntry()
+  t.strictSame(route.events, ['terminate shutdown'])
+  t.strictSame(route.warnings, [])
+})
+
+test('a silent client with receipts delays only the close of its socket', async (t, clock) => {
+  const route = await new Recorder().start(t, {}, {}, `/?${TOKEN}`)
+  void route.drain()
+  await until(() => route.events.length > 0)
+  await pass(clock, 5000)
+  await route.closingEntry()
+  t.strictSame(route.events, ['terminate shutdown'])
+  t.strictSame(route.warnings, [])
+})
 
 test('counts the messages of a connection that stays paused', async (t, clock) => {
-  const route = await new Recorder().start(t, FINISH)
+  const route = await new Recorder().start(t, {})
   route.ws.pause()
   void route.drain()
   await route.untilCloseFrame()
@@ -96,9 +110,9 @@ test('counts the messages of a connection that stays paused', async (t, clock) =
 
 test('a client that does not read has its queued messages handled', async (t, clock) => {
   const large = 'x'.repeat(16_000_000)
-  const route = await new Recorder().start(t, FINISH, {
+  const route = await new Recorder().start(t, {}, {
     handleIn: ({ data }, _state, ws) => data === 'slow' ? ws.push([large, large]) : undefined
-  }, `/?${TOKEN}`)
+  })
   route.client.socket.pause()
   await route.send('slow', 'a')
   void route.drain()
@@ -110,7 +124,7 @@ test('a client that does not read has its queued messages handled', async (t, cl
 
 test('a task of init does not abort ws.signal while messages can come', async (t, clock) => {
   const aborted: boolean[] = []
-  const route = await new Recorder().start(t, FINISH, {
+  const route = await new Recorder().start(t, {}, {
     init (_args, ws) {
       ws.run(() => new Promise((resolve) => { ws.signal.addEventListener('abort', resolve) }))
     },
@@ -133,7 +147,6 @@ test('a message after a slow one can still run a task and ask the client', async
     schema: {
       websocket: { receive: Type.Object({ isSlow: Type.Boolean() }), send: Type.Object({}) }
     },
-    websocketOptions: FINISH,
     websocketHandler: {
       async handleIn ({ isSlow }, _state, ws) {
         if (isSlow) return await pause(1500)
@@ -152,7 +165,7 @@ test('a message after a slow one can still run a task and ask the client', async
 })
 
 test('infos that never end stop after half of the time', async (t, clock) => {
-  const route = await new Recorder().start(t, FINISH, {
+  const route = await new Recorder().start(t, {}, {
     handleInfo (info, _state, ws) { ws.post(info) }
   })
   route.ws.post('again')
@@ -173,7 +186,7 @@ test('the close frame waits for a query that preceded the shutdown', async (t, c
   }
   const { app, url } = await startServer(t, (app) => {
     app.get('/', { websocketHandler: { procedures } })
-  }, { websock: FINISH })
+  })
   const received = () => app.websock.stats().routes['/']?.messagesReceived
   const client = await connect(t, url('/'))
   client.send({ $call: 'early', ref: '1' })
@@ -190,7 +203,7 @@ test('the close frame waits for a query that preceded the shutdown', async (t, c
 })
 
 test('a task that asks behind the close frame does not cost the other messages', async (t) => {
-  const route = await new Recorder().start(t, FINISH, {
+  const route = await new Recorder().start(t, {}, {
     handleIn ({ data }, _state, ws) { if (data === 'asks') ws.run(() => ws.ask({} as never)) }
   })
   void route.drain()
@@ -206,7 +219,7 @@ test('a task that asks behind the close frame does not cost the other messages',
 
 test('a task of an info gets its second, and one in the last second warns', async (t, clock) => {
   const aborted: boolean[] = []
-  const route = await new Recorder().start(t, FINISH, {
+  const route = await new Recorder().start(t, {}, {
     async handleInfo (_info, _state, ws) {
       await pause(1500)
       ws.run(async (signal) => {
@@ -225,35 +238,35 @@ test('a task of an info gets its second, and one in the last second warns', asyn
   t.match(route.warnings, [{ msg: /interrupted a task/ }])
 })
 
-test('endless infos do not keep out what a closing client has kept', async (t, clock) => {
-  const route = await new Recorder().start(t, FINISH, {
+test('endless infos do not keep out the final receipt', async (t, clock) => {
+  const route = await new Recorder().start(t, {}, {
     handleInfo (info, _state, ws) { ws.post(info) }
   }, `/?${TOKEN}`)
   route.ws.post('again')
   void route.drain()
-  await route.send(TOKEN)
+  await turns()
+  await route.send('set aside')
   await pass(clock, 2500)
   await route.untilCloseFrame()
-  await route.send('kept')
-  await route.sendClose()
-  await route.closingEntry()
-  t.strictSame(route.events, ['kept', 'terminate shutdown'])
+  t.strictSame(route.wire.slice(1), [receipt(TOKEN, { done: 0, begun: 0 }), 'close 1012'])
+  t.strictSame(route.events, ['terminate shutdown'])
 })
 
-test('the close frame waits for a confirmation behind a full mailbox', async (t, clock) => {
-  const options = { ...FINISH, maxMailboxLength: 1 }
-  const route = await new Recorder().start(t, options, {}, `/?${TOKEN}`)
-  await route.send('slow', 'a', 'b')
+test('the final receipt hands back what is unread behind a full mailbox', async (t, clock) => {
+  const route = await new Recorder().start(t, { maxMailboxLength: 1 }, {}, `/?${ON_OPEN_TOKEN}`)
+  await route.send('slow', 'a')
   void route.drain()
-  route.write('c', TOKEN)
+  route.write('b')
   await pass(clock, 3000)
   route.release()
-  await until(() => route.events.length >= 3)
-  t.match(route.wire.slice(0, 4), [TOKEN, 'got slow', 'got a', 'got b'])
+  await route.untilCloseFrame()
+  t.strictSame(route.wire.slice(1), [
+    'text got slow', 'text got a', receipt(ON_OPEN_TOKEN, { done: 2, begun: 2 }), 'close 1012'
+  ])
 })
 
 test('warns when drain.timeoutMs destroys a socket with unread bytes', async (t, clock) => {
-  const route = await new Recorder().start(t, FINISH)
+  const route = await new Recorder().start(t, {})
   route.ws.pause()
   const drained = route.server.app.websock.drain({ timeoutMs: 1000 })
   await pass(clock, 1000)
@@ -278,12 +291,11 @@ for (const honoursSignal of [true, false]) {
     })
     const { app, logs, url } = await startServer(t, (app) => {
       app.get('/', { websocketHandler: { procedures: { save } } })
-    }, { websock: { ...FINISH, maxConcurrentCalls: 1 } })
+    }, { websock: { maxConcurrentCalls: 1 } })
     const calls = Array.from({ length: 10 }, (_, ref) => ({ $call: 'save', ref: String(ref) }))
     const client = await connectAndSend(t, url(`/?${TOKEN}`), ...calls)
     await until(() => app.websock.stats().routes['/']?.messagesReceived === 10)
     const drained = app.websock.drain({ timeoutMs: 5000 })
-    client.send(await client.next())
     await pass(clock, 5000)
     await client.closed
     const handled = honoursSignal ? stored : started

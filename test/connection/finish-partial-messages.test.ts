@@ -1,4 +1,4 @@
-// A shutdown with `shutdownMessages: 'finish'` whose time limit expires in the middle of a frame.
+// A shutdown whose time limit expires in the middle of a frame.
 import type { Test } from 'tap'
 import { closeFrame, frame, text } from '../helpers/raw.ts'
 import { until } from '../helpers/until.ts'
@@ -14,8 +14,7 @@ const PHOTO = text('x'.repeat(1000))
 async function cutOff (
   t: Test, clock: FrozenClock, before: Buffer, after: Buffer = Buffer.alloc(0)
 ): Promise<unknown[]> {
-  const options = { shutdownMessages: 'finish', closeTimeoutMs: 60_000 } as const
-  const route = await new Recorder().start(t, options)
+  const route = await new Recorder().start(t, { closeTimeoutMs: 60_000 })
   const { socket } = route.client
   const send = async (bytes: Buffer): Promise<void> => {
     const total = (route.stats?.bytesReceived ?? 0) + bytes.length

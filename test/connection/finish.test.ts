@@ -1,17 +1,15 @@
-// A shutdown with `shutdownMessages: 'finish'`, within its time limits.
+// A shutdown with default options, within its time limits.
 import t from 'tap'
 import { Type } from 'typebox'
 import { connect as connectInMemory } from '../../src/testing/index.ts'
-import { connect, refused } from '../helpers/client.ts'
+import { connect } from '../helpers/client.ts'
 import { startServer } from '../helpers/server.ts'
-import { turns, until } from '../helpers/until.ts'
-import { PATIENT, Recorder, TOKEN } from './shutdown-helpers.ts'
-
-const FINISH = { ...PATIENT, shutdownMessages: 'finish' } as const
+import { gate, turns, until } from '../helpers/until.ts'
+import { ON_OPEN_TOKEN, PATIENT, receipt, Recorder, TOKEN } from './shutdown-helpers.ts'
 
 void t.test('handles queued messages and those that cross the close frame', async (t) => {
   const aborted: boolean[] = []
-  const route = await new Recorder().start(t, FINISH, {
+  const route = await new Recorder().start(t, PATIENT, {
     handleIn (_message, _state, ws) { aborted.push(ws.signal.aborted) },
     handleDrain: (_info, _state, ws) => ws.push('restarting')
   })
@@ -32,7 +30,7 @@ void t.test('handles queued messages and those that cross the close frame', asyn
 })
 
 void t.test('closes TCP only after the last message, so that nobody overtakes it', async (t) => {
-  const route = await new Recorder().start(t, FINISH)
+  const route = await new Recorder().start(t, PATIENT)
   const drained = route.drain()
   await route.untilCloseFrame()
   await route.send('slow')
@@ -46,7 +44,7 @@ void t.test('closes TCP only after the last message, so that nobody overtakes it
 
 void t.test('reads a backlog that is larger than the mailbox and maxMessageBytes', async (t) => {
   const limits = { maxMailboxLength: 4, maxMessageBytes: 2000 }
-  const route = await new Recorder().start(t, { ...FINISH, ...limits })
+  const route = await new Recorder().start(t, { ...PATIENT, ...limits })
   const messages = Array.from({ length: 300 }, (_, n) => String(n).padEnd(1000))
   const drained = route.drain()
   await route.untilCloseFrame()
@@ -58,7 +56,7 @@ void t.test('reads a backlog that is larger than the mailbox and maxMessageBytes
 })
 
 void t.test('an info that stops the connection drops and counts what follows it', async (t) => {
-  const route = await new Recorder().start(t, FINISH, { handleInfo: (_i, _s, ws) => ws.stop() })
+  const route = await new Recorder().start(t, PATIENT, { handleInfo: (_i, _s, ws) => ws.stop() })
   await route.send('slow', 'allowed')
   const drained = route.drain()
   route.ws.post('ban')
@@ -74,7 +72,7 @@ void t.test('an info that stops the connection drops and counts what follows it'
 })
 
 void t.test('counts a message whose ws.ask fails because it crossed the close', async (t) => {
-  const route = await new Recorder().start(t, FINISH, {
+  const route = await new Recorder().start(t, PATIENT, {
     async handleIn (_message, _state, ws) { await ws.ask({} as never) }
   })
   const drained = route.drain()
@@ -87,7 +85,7 @@ void t.test('counts a message whose ws.ask fails because it crossed the close', 
 })
 
 void t.test('replace() sends its close frame, and waits for messages in transit', async (t) => {
-  const route = await new Recorder().start(t, FINISH)
+  const route = await new Recorder().start(t, PATIENT)
   await route.send('slow')
   const drained = route.drain()
   const replaced = route.server.app.websock.ref(route.ws.id).replace()
@@ -101,25 +99,51 @@ void t.test('replace() sends its close frame, and waits for messages in transit'
   await drained
 })
 
-void t.test('the close frame follows the confirmation of a handover', async (t) => {
-  const route = await new Recorder().start(t, FINISH, {}, `/?a=1&${TOKEN}`)
-  await route.send(TOKEN)
+for (const [kind, token, handled] of [
+  ['a client that resends', TOKEN, ['slow', 'queued']],
+  ['a client with onOpen', ON_OPEN_TOKEN, ['slow', 'queued', 'in transit']]
+] as const) {
+  void t.test(`${kind} gets its replies, and a receipt for the rest`, async (t) => {
+    const route = await new Recorder().start(t, PATIENT, {}, `/?a=1&${token}`)
+    await route.send('slow', 'queued')
+    const drained = route.drain()
+    await turns()
+    await route.send('in transit')
+    route.release()
+    await route.untilCloseFrame()
+    await route.send('crossing')
+    await route.sendClose()
+    await drained
+    t.strictSame(route.wire, [
+      receipt(token, { done: 0 }),
+      ...handled.map((message) => `text got ${message}`),
+      receipt(token, { done: handled.length, begun: handled.length }),
+      'close 1012'
+    ])
+    t.strictSame(route.events, [...handled, 'terminate shutdown'])
+    t.strictSame(route.warnings, [])
+  })
+}
+
+void t.test('handles what it has set aside if the client leaves first', async (t) => {
+  const working = gate()
+  const route = await new Recorder().start(t, PATIENT, {}, `/?${TOKEN}`)
+  route.ws.run(() => working.opened)
   const drained = route.drain()
-  await route.send('in transit')
-  await route.send(TOKEN)
-  await route.untilCloseFrame()
-  await route.send(TOKEN, 'before leaving')
+  await turns()
+  await route.send('set aside')
+  t.strictSame(route.events, [])
   await route.sendClose()
+  working.open()
   await drained
-  t.strictSame(route.wire, [`text ${TOKEN}`, 'text got in transit', 'close 1012'])
-  t.strictSame(route.events, ['in transit', 'before leaving', 'terminate shutdown'])
+  t.strictSame(route.events, ['set aside', 'terminate remote'])
 })
 
-void t.test('only the confirmation is exempt from the rate limit', async (t) => {
-  const options = { ...FINISH, rateLimit: { messages: 2, intervalMs: 3_600_000 } }
+void t.test('the rate limit exempts only two requests for a receipt in a row', async (t) => {
+  const options = { ...PATIENT, rateLimit: { messages: 2, intervalMs: 3_600_000 } }
   for (const [tokens, events] of [
-    [[TOKEN], ['slow', 'a', 'terminate shutdown']],
-    [[TOKEN, TOKEN], ['slow', 'terminate error']]
+    [[TOKEN, TOKEN], ['slow', 'a', 'terminate shutdown']],
+    [[TOKEN, TOKEN, TOKEN], ['slow', 'terminate error']]
   ] as const) {
     const route = await new Recorder().start(t, options, {}, `/?${TOKEN}`)
     await route.send('slow', 'a')
@@ -133,61 +157,74 @@ void t.test('only the confirmation is exempt from the rate limit', async (t) => 
   }
 })
 
-void t.test('a compressed confirmation and the close frame pass an empty bucket', async (t) => {
+void t.test('a compressed request and the close frame pass an empty bucket', async (t) => {
   const rateLimit = { messages: 1, intervalMs: 3_600_000 }
-  const route = await new Recorder().start(t, { ...FINISH, rateLimit, compress: true })
+  const route = await new Recorder().start(t, { ...PATIENT, rateLimit, compress: true })
   route.client.socket.destroy()
   await route.closingEntry()
   const client = await connect(t, route.server.url(`/?${TOKEN}`), {
     perMessageDeflate: { threshold: 0 }
   })
+  await client.next()
   await client.ask('a')
-  const drained = route.drain()
-  client.send(await client.next())
-  await drained
+  t.equal(await client.ask(TOKEN), `${TOKEN}{"done":1}`)
+  await route.drain()
   t.strictSame(route.events.slice(1), ['a', 'terminate shutdown'])
 })
 
 for (const [why, options] of Object.entries({
-  'the route drops messages': { ...FINISH, shutdownMessages: 'drop' } as const,
-  'the token exceeds maxMessageBytes': { ...FINISH, maxMessageBytes: TOKEN.length - 1 }
+  'the route drops messages': { ...PATIENT, shutdownMessages: 'drop' } as const,
+  'the token exceeds maxMessageBytes': { ...PATIENT, maxMessageBytes: TOKEN.length - 1 }
 })) {
-  void t.test(`sends no token if ${why}`, async (t) => {
+  void t.test(`sends receipts even if ${why}`, async (t) => {
     const route = await new Recorder().start(t, options, {}, `/?${TOKEN}`)
+    await route.send('a')
+    await route.send(TOKEN)
     const drained = route.drain()
     await route.untilCloseFrame()
     await route.sendClose()
     await drained
-    t.strictSame(route.wire, ['close 1012'])
+    t.strictSame(route.wire, [
+      receipt(TOKEN, { done: 0 }),
+      'text got a',
+      receipt(TOKEN, { done: 1 }),
+      receipt(TOKEN, { done: 1, begun: 1 }),
+      'close 1012'
+    ])
   })
 }
 
-void t.test('a strict query schema passes with finish, and is explained without', async (t) => {
-  const querystring = Type.Object({ name: Type.String() }, { additionalProperties: false })
-  const { url, logs } = await startServer(t, (app) => {
-    for (const shutdownMessages of ['finish', 'drop'] as const) {
-      app.get(`/${shutdownMessages}`, {
+void t.test('a client with the token of version 1 is served as a plain one', async (t) => {
+  const route = await new Recorder().start(t, PATIENT, {}, '/?websock-handover=123456789012345')
+  const drained = route.drain()
+  await route.untilCloseFrame()
+  await route.send('crossing')
+  await route.sendClose()
+  await drained
+  t.strictSame(route.wire, ['close 1012'])
+  t.strictSame(route.events, ['crossing', 'terminate shutdown'])
+})
+
+for (const shutdownMessages of ['finish', 'drop'] as const) {
+  void t.test(`the token passes a strict query schema (${shutdownMessages})`, async (t) => {
+    const querystring = Type.Object({ name: Type.String() }, { additionalProperties: false })
+    const { url, logs } = await startServer(t, (app) => {
+      app.get('/', {
         schema: { querystring },
         websocketOptions: { shutdownMessages },
         websocketHandler: { init: ({ query }, ws) => ws.push(JSON.stringify(query)) }
       })
-    }
-  }, { fastify: { ajv: { customOptions: { removeAdditional: false } } } })
+    }, { fastify: { ajv: { customOptions: { removeAdditional: false } } } })
 
-  const client = await connect(t, url(`/finish?name=ann&${TOKEN}`))
-  t.strictSame(await client.nextJson(), { name: 'ann' })
-  t.strictSame(logs, [])
-
-  for (let attempt = 0; attempt < 2; attempt++) {
-    t.equal((await refused(url(`/drop?name=ann&${TOKEN}`))).status, 400)
-  }
-  t.equal(logs.length, 1)
-  t.match(logs[0], { route: '/drop', msg: /`handover: true`.*shutdownMessages: 'finish'.*400/ })
-  t.notMatch(JSON.stringify(logs), TOKEN)
-})
+    const client = await connect(t, url(`/?name=ann&${TOKEN}`))
+    t.equal(await client.next(), `${TOKEN}{"done":0}`)
+    t.strictSame(await client.nextJson(), { name: 'ann' })
+    t.strictSame(logs, [])
+  })
+}
 
 void t.test('the connections of tests close without waiting for a time limit', async (t) => {
-  const route = await new Recorder().start(t, FINISH)
+  const route = await new Recorder().start(t, PATIENT)
   const { app } = route.server
   route.client.socket.destroy()
   await route.closingEntry()

@@ -72,7 +72,7 @@ const TIMEOUTS: Record<string, Timeout> = {
     defaultMs: 5_000,
     async start (t, options) {
       const { app, client, reasons } =
-        await startManual(t, { ...options, shutdownMessages: 'finish' }, { handleIn: hang })
+        await startManual(t, options, { handleIn: hang })
       await client.send(text('work'))
       void app.websock.drain({ timeoutMs: DAY_MS })
       return () => reasons.length > 0

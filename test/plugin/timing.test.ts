@@ -21,7 +21,7 @@ for (const method of ['close', 'drain']) {
 }
 
 test("with 'finish', the close frame follows half of a short drain", async (t, clock) => {
-  const { app, client } = await startManual(t, { shutdownMessages: 'finish' }, {
+  const { app, client } = await startManual(t, {}, {
     handleIn: () => new Promise<void>((resolve) => { setTimeout(resolve, 100) })
   })
   await client.send(...Array(30).fill(text('work')))

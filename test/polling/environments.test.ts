@@ -68,7 +68,9 @@ void t.test('a send that waits for a free connection gets that of its own poll',
       .then((outcome) => outcomes.push(`${command} ${outcome}`))
     return response
   })
-  const { client, messages, codes, opened } = dial(t, url('/'))
+  // The first receipt would complete the poll.
+  const { client, messages, codes, opened } =
+    dial(t, url('/'), PollingWebSocket, { handover: false })
   await opened()
   client.send('one')
   await until(() => messages.length > 0)

@@ -17,6 +17,8 @@ void t.test('the log, the stats and the metrics show the transport', async (t) =
     logs.filter(({ msg }) => msg === message).map(({ transport }) => transport)
   const { client, opened } = dial(t, url('/'))
   await opened()
+  // The second response has the first receipt.
+  await until(() => app.websock.stats().polling?.responses[200] === 2)
   await connect(t, url('/'))
   await connect(t, url('/other'))
   await post(http('/'), 'nonsense')
@@ -25,12 +27,12 @@ void t.test('the log, the stats and the metrics show the transport', async (t) =
   const { routes, polling } = app.websock.stats()
   t.strictSame(routes['/']?.transports, { websocket: 1, polling: 1 })
   t.notOk('transports' in routes['/other']!)
-  t.strictSame(polling, { responses: { 200: 1, 400: 1 }, relayed: 0 })
+  t.strictSame(polling, { responses: { 200: 2, 400: 1 }, relayed: 0 })
   const lines = (await registry.metrics()).split('\n')
   t.strictSame(lines.filter((line) => /^websocket_(transport|polling)/.test(line)), [
     'websocket_transport_connections{route="/",transport="websocket"} 1',
     'websocket_transport_connections{route="/",transport="polling"} 1',
-    'websocket_polling_responses_total{status="200"} 1',
+    'websocket_polling_responses_total{status="200"} 2',
     'websocket_polling_responses_total{status="400"} 1',
     'websocket_polling_relayed_total 0'
   ])

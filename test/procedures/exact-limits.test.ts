@@ -132,13 +132,13 @@ test('maxBufferedBytes limits the broadcasts before the result of each join', as
 for (const [when, options, delayMs, expected] of [
   ['in its first 5 s', {}, 5_000, 17],
   ['after 5 s', {}, 5_001, 1],
-  ['with a rateLimit', { rateLimit: { messages: 100 } }, 0, 1]
+  ['with a rateLimit', { rateLimit: { messages: 100 } }, 0, 17]
 ] as const) {
   test(`a join may buffer ${expected} × maxBufferedBytes ${when}`, async (t, clock) => {
     const calls: Array<{ send (message: string): void }> = []
     const room = procedure.join({ handler (_input, call) { calls.push(call) } })
     const { client, ws, send } = await start(t, { room }, { maxBufferedBytes: 100_000, ...options })
-    await send({ $call: 'room', kind: 'join', ref: 1, asksLimit: true })
+    await send({ $call: 'room', kind: 'join', ref: 1 })
     await clock.advance(delayMs)
     client.stopReading()
     for (let sent = 0; sent < 100 && !ws.signal.aborted; sent++) {

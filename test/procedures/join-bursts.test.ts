@@ -8,11 +8,11 @@ import { procedure, start } from './server.ts'
 const MESSAGE = 'x'.repeat(MIB / 4)
 
 /** Starts `count` joins for a paused peer. `sendAll` makes each send its first message. */
-async function startJoins (t: Test, count: number, asksLimit: boolean) {
+async function startJoins (t: Test, count: number) {
   const calls: Array<{ send (message: string): void }> = []
   const row = procedure.join({ handler (_input, call) { calls.push(call) } })
   const { peer } = await start(t, { row })
-  for (let ref = 0; ref < count; ref++) peer.send({ $call: 'row', kind: 'join', ref, asksLimit })
+  for (let ref = 0; ref < count; ref++) peer.send({ $call: 'row', kind: 'join', ref })
   await peer.take(count)
   peer.client.socket.pause()
   async function sendAll (): Promise<void> {
@@ -23,22 +23,21 @@ async function startJoins (t: Test, count: number, asksLimit: boolean) {
   return { peer, sendAll }
 }
 
-test('the first messages of unpaced joins may exceed maxBufferedBytes', async (t) => {
-  const { peer, sendAll } = await startJoins(t, 60, true)
+test('the first messages of joins may exceed maxBufferedBytes', async (t) => {
+  const { peer, sendAll } = await startJoins(t, 60)
   await sendAll()
   await peer.take(60)
   t.strictSame(await peer.rest(), [], 'the connection stays open')
 })
 
 const OVERFLOWS = [
-  ['above 16 times that limit', 160, true, 0],
-  ['five seconds after the joins', 60, true, 5_001],
-  ['for a client that paces its joins', 60, false, 0]
+  ['above 16 times that limit', 160, 0],
+  ['five seconds after the joins', 60, 5_001]
 ] as const
 
-for (const [when, count, asksLimit, delayMs] of OVERFLOWS) {
+for (const [when, count, delayMs] of OVERFLOWS) {
   test(`they close the connection ${when}`, async (t, clock) => {
-    const { peer, sendAll } = await startJoins(t, count, asksLimit)
+    const { peer, sendAll } = await startJoins(t, count)
     await clock.advance(delayMs)
     await sendAll()
     t.equal((await peer.client.closed).code, 1013)
@@ -55,7 +54,7 @@ test('no message follows one that has found no room', async (t) => {
     }
   })
   const { peer, websock } = await start(t, { row })
-  peer.send({ $call: 'row', kind: 'join', ref: 1, asksLimit: true })
+  peer.send({ $call: 'row', kind: 'join', ref: 1 })
   await peer.take(1)
   const sizes = new Set<number>()
   peer.client.socket.on('message', (data: Buffer) => sizes.add(data.length))

@@ -140,7 +140,7 @@ test('a connection whose mailbox is full logs a warning with the limit', async (
 })
 
 test('a connection that outlasts a drain is counted in a warning', async (t, clock) => {
-  const server = await startRoute(t, echo, { shutdownMessages: 'finish' })
+  const server = await startRoute(t, echo)
   await openRaw(t, server.port)
   await Promise.all([server.app.websock.drain({ timeoutMs: 10 }), clock.advance(10)])
   assertLogged(t, server, 'a shutdown has timed out', { level: WARN, connections: 1 })
