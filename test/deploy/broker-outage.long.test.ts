@@ -51,7 +51,7 @@ for (const [name, fault] of Object.entries(FAULTS)) {
       t.strictSame(await reader.rest(), ['broadcast "plain"'])
     })
 
-    void t.test('a caught append closes the connection, and fails a query with it', async (t) => {
+    void t.test('a caught append closes the connection, and the next query is resent', async (t) => {
       const client = connectClient(node.url('/'), { WebSocket })
       t.teardown(() => client.close())
       const closed = new Promise((resolve) => client.subscribe((state) => {
@@ -60,7 +60,7 @@ for (const [name, fault] of Object.entries(FAULTS)) {
       const api = createApi(client) as any
       await Promise.all([
         t.rejects(api.append(undefined, PATIENT), { code: 'lost' }),
-        t.rejects(api.time(undefined, PATIENT), { code: 'lost' })
+        t.resolveMatch(api.time(undefined, PATIENT), 'noon')
       ])
       t.strictSame(await closed, BROKER_AWAY)
     })

@@ -36,6 +36,7 @@ const MESSAGES_PER_NODE = 40
 /** A limit that a slow machine does not reach. */
 const TIMEOUT_MS = 60_000
 
+const HTML = 'text/html; charset=utf-8'
 const SCRIPT = buildSync({
   entryPoints: [join(__dirname, 'page.ts')], bundle: true, globalName: 'page', write: false
 }).outputFiles[0]!.text
@@ -184,8 +185,8 @@ export class Site {
 
 async function servePages (t: Test): Promise<string> {
   const { app } = buildApp(t, { fastify: { forceCloseConnections: true } })
-  app.get('/', (_request, reply) => reply.type('text/html').send(`<script>${SCRIPT}</script>`))
-  app.get('/other', (_request, reply) => reply.type('text/html').send('Another page'))
+  app.get('/', (_request, reply) => reply.type(HTML).send(`<script>${SCRIPT}</script>`))
+  app.get('/other', (_request, reply) => reply.type(HTML).send('Another page'))
   return (await listen(app)).http('/')
 }
 
