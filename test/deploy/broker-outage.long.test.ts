@@ -51,7 +51,7 @@ for (const [name, fault] of Object.entries(FAULTS)) {
       t.strictSame(await reader.rest(), ['broadcast "plain"'])
     })
 
-    void t.test('a caught append closes the connection, and the next query is resent', async (t) => {
+    void t.test('a caught append closes the connection; a later query is resent', async (t) => {
       const client = connectClient(node.url('/'), { WebSocket })
       t.teardown(() => client.close())
       const closed = new Promise((resolve) => client.subscribe((state) => {
