@@ -24,15 +24,15 @@ async function verdictOn (t: Test, url: string, message: unknown) {
 
 void t.test("the advised onRoute hook adds a check, and keeps the route's own", async (t) => {
   const advice = 'route.onRequest = [route.onRequest ?? [], authenticate].flat()'
-  t.ok(readPage('docs/reference/fastify-and-other-servers.md').includes(advice))
+  t.ok(readPage('docs/guides/hooks-and-origin.md').includes(advice))
   const { url } = await startServer(t, (app) => {
     app.addHook('onRoute', (route) => {
       if ((route.schema as { hide?: boolean } | undefined)?.hide === true) return
       route.onRequest = [route.onRequest ?? [], authenticate].flat()
     })
     const route = { onRequest: requireHeader('x-own'), websocketHandler: echo }
-    app.get('/hidden', route)
-    app.get('/shown', { ...route, schema: { hide: false } as {} })
+    app.get('/hidden', { ...route, schema: { hide: true } as {} })
+    app.get('/shown', route)
   })
   await connect(t, url('/hidden'), { headers: { 'x-own': '1' } })
   await connect(t, url('/shown'), { headers: { 'x-own': '1', 'x-key': '1' } })

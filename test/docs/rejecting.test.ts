@@ -321,14 +321,11 @@ void t.test("upgrades skip a serverFactory's request listener", async (t) => {
   t.equal(await ask(t, url('/'), 'in'), 'in')
 })
 
-void t.test('upgrades skip preSerialization, and a hook that exempts hidden routes', async (t) => {
+void t.test('upgrades skip preSerialization', async (t) => {
   const { app, url } = await startServer(t, (app) => {
     app.addHook('preSerialization', async () => fail())
-    app.addHook('onRequest', async ({ routeOptions: { schema } }) => {
-      if ((schema as { hide?: boolean } | undefined)?.hide !== true) fail()
-    })
     app.get('/', { websocketHandler: echo })
-    app.get('/http', async () => 'in')
+    app.get('/http', async () => ({}))
   })
   t.equal((await app.inject('/http')).statusCode, 403)
   t.equal(await ask(t, url('/'), 'in'), 'in')

@@ -1,12 +1,11 @@
 import type { RouteOptions } from 'fastify'
 
 /**
- * Adds a hook that runs after all other hooks of the route, including those that other plugins add
- * later in onRoute. The property is an accessor, because Fastify reads the list only when all
- * plugins are loaded, and has no hook that runs after the last onRoute hook.
+ * Adds a hook that runs after all other hooks of the route. The property is an accessor, because
+ * Fastify reads the list only when all plugins are loaded, and a plugin can edit it until then.
  *
- * A plugin may replace each hook of the list with a wrapper (@fastify/otel does). The wrapped copy
- * then becomes a no-op, and a fresh copy of the hook is appended to the list.
+ * A plugin may replace each hook of the list with a wrapper. The wrapped copy then becomes a no-op,
+ * and a fresh copy of the hook is appended to the list.
  */
 export function addLastHook (
   route: RouteOptions,
