@@ -2,7 +2,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
-import type { FastifyReply, FastifyRequest, RouteOptions } from 'fastify'
+import type { FastifyReply, FastifyRequest } from 'fastify'
 import t, { type Test } from 'tap'
 import websock, { createCaller, createProcedure, typed } from '../../src/index.ts'
 import { ask, connect, connectAndSend, refused } from '../helpers/client.ts'
@@ -293,25 +293,6 @@ void t.test('setState(undefined) keeps the state', async (t) => {
 })
 
 // Checks of HTTP routes
-
-function wrapHandlers (app: App): void {
-  app.addHook('onRoute', (route: RouteOptions) => { route.handler = async () => fail() })
-}
-
-void t.test('upgrades skip a wrapper of handler that is added before the plugin', async (t) => {
-  const { app } = buildApp(t)
-  wrapHandlers(app)
-  await app.register(websock)
-  app.get('/', { websocketHandler: echo })
-  const before = await listen(app)
-  t.equal(await ask(t, before.url('/'), 'in'), 'in')
-
-  const after = await startServer(t, (app) => {
-    wrapHandlers(app)
-    app.get('/', { websocketHandler: echo })
-  })
-  t.equal((await refused(after.url('/'))).status, 403)
-})
 
 void t.test("upgrades skip a serverFactory's request listener", async (t) => {
   const serverFactory = () => createServer((_request, response) => response.writeHead(401).end())

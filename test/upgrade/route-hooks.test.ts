@@ -1,9 +1,11 @@
 // An onRoute hook that protects a REST route protects a WebSocket route, in either order.
-import type { FastifyRequest, RouteOptions } from 'fastify'
+import { AsyncLocalStorage } from 'node:async_hooks'
+import type { FastifyReply, FastifyRequest, RouteOptions } from 'fastify'
 import t, { type Test } from 'tap'
 import websock from '../../src/index.ts'
-import { connect, refused } from '../helpers/client.ts'
+import { ask, connect, refused } from '../helpers/client.ts'
 import { buildApp, echo, listen, type App } from '../helpers/server.ts'
+import { turns } from '../helpers/until.ts'
 import { statusError } from '../procedures/server.ts'
 
 type OnRoute = (this: App, route: any) => void
@@ -16,6 +18,14 @@ async function check ({ headers }: FastifyRequest): Promise<void> {
 
 async function audit (): Promise<void> {}
 
+function wrapInCheck (route: RouteOptions): void {
+  const { handler } = route
+  route.handler = async function (request, reply) {
+    await check(request)
+    return handler.call(this, request, reply)
+  }
+}
+
 async function start (t: Test, order: string, onRoute: OnRoute, routes: (app: App) => unknown) {
   const { app } = buildApp(t)
   if (order === 'before') app.addHook('onRoute', onRoute as never)
@@ -26,6 +36,7 @@ async function start (t: Test, order: string, onRoute: OnRoute, routes: (app: Ap
 }
 
 const PROTECTIONS: Record<string, { onRoute: OnRoute, options?: object, status?: number }> = {
+  'wraps the handler': { onRoute: wrapInCheck },
   'sets a default hook': { onRoute (route) { route.onRequest ??= check } },
   'expects a function': {
     options: { onRequest: check },
@@ -72,6 +83,34 @@ for (const order of ['before', 'after']) {
     })
   }
 
+  void t.test(`a wrapper sees the app's handler and its marks, ${order} the plugin`, async (t) => {
+    const page = Object.assign(async () => 'private', { isPrivate: true })
+    const { app, url } = await start(t, order, (route) => {
+      if (route.handler.isPrivate === true) wrapInCheck(route)
+    }, (app) => {
+      app.get('/argument', { websocketHandler: echo }, page)
+      app.route({ method: 'GET', url: '/option', websocketHandler: echo, handler: page })
+    })
+    for (const path of ['/argument', '/option']) {
+      t.equal((await app.inject(path)).statusCode, 401)
+      t.equal((await app.inject({ path, ...MEMBER })).body, 'private')
+      t.equal((await refused(url(path))).status, 401)
+      t.equal(await (await connect(t, url(path), MEMBER)).ask('hello'), 'hello')
+    }
+  })
+
+  void t.test(`the copy of a route keeps its wrappers, ${order} the plugin`, async (t) => {
+    const { url } = await start(t, order, function (route) {
+      if (route.url !== '/admin' || route.method !== 'GET') return
+      wrapInCheck(route)
+      this.route({ ...route, url: '/v2/admin' })
+    }, (app) => app.get('/admin', { websocketHandler: echo }))
+    for (const path of ['/admin', '/v2/admin']) {
+      t.equal((await refused(url(path))).status, 401)
+      t.equal(await (await connect(t, url(path), MEMBER)).ask('hello'), 'hello')
+    }
+  })
+
   void t.test(`a hook can set websocketOptions, ${order} the plugin`, async (t) => {
     const { url } = await start(t, order, (route: RouteOptions) => {
       route.websocketOptions = { checkOrigin: ['https://a.example'] }
@@ -89,4 +128,40 @@ void t.test('the origin is checked if a plugin replaces the hooks of a route lat
   })
   t.equal((await refused(url('/'))).status, 401)
   t.equal((await refused(url('/'), { ...MEMBER, origin: 'https://a.example' })).status, 403)
+})
+
+void t.test('an earlier hook can turn a route into a WebSocket route', async (t) => {
+  const { app, url } = await start(t, 'before', (route) => { route.websocketHandler = echo },
+    (app) => app.get('/', async () => 'page'))
+  t.equal(await ask(t, url('/'), 'hello'), 'hello')
+  t.equal((await app.inject('/')).body, 'page')
+})
+
+void t.test('callbacks inherit the stores of hooks and of later wrappers only', async (t) => {
+  const stores = ['hook', 'earlier', 'later'].map(() => new AsyncLocalStorage<string>())
+  const [hook, earlier, later] = stores
+  const read = (): string => stores.map((store) => store.getStore() ?? 'none').join()
+  const lend = (store: AsyncLocalStorage<string>) => (route: RouteOptions): void => {
+    const { handler } = route
+    route.handler = async function (request: FastifyRequest, reply: FastifyReply) {
+      await turns()
+      return store.run('lent', () => handler.call(this, request, reply))
+    }
+  }
+  const { app, url } = await start(t, 'before', lend(earlier!), (app) => {
+    app.addHook('onRoute', lend(later!))
+    app.addHook('onRequest', (_request, _reply, done) => hook!.run('lent', done))
+    app.get('/', {
+      onSend: () => turns(),
+      handler: async () => read(),
+      websocketHandler: {
+        init: (_args, ws) => ws.push(read()),
+        handleIn: (_message, _state, ws) => ws.push(read())
+      }
+    })
+  })
+  const client = await connect(t, url('/'))
+  t.equal(await client.next(), 'lent,none,lent')
+  t.equal(await client.ask('again'), 'lent,none,lent')
+  t.equal((await app.inject('/')).body, 'lent,lent,lent', 'a plain request has them all')
 })
