@@ -8,7 +8,7 @@
 // `npm run test:peers` uses the lowest and the newest supported versions.
 // `npm run test:peers -- --lowest` uses only versions that package.json, package-lock.json and
 // .ci/versions name, so that no new release of those packages can change the result.
-// `npm run test:peers -- 5.12.4` uses that version of Fastify, and skips the older versions.
+// `npm run test:peers -- 5.12.10` uses that version of Fastify, and skips the older versions.
 const { execFileSync, spawnSync } = require('node:child_process')
 const { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } = require('node:fs')
 const { tmpdir } = require('node:os')

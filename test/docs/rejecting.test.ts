@@ -4,11 +4,9 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import t, { type Test } from 'tap'
-import websock, { createCaller, createProcedure, typed } from '../../src/index.ts'
+import { createCaller, createProcedure, typed } from '../../src/index.ts'
 import { ask, connect, connectAndSend, refused } from '../helpers/client.ts'
-import {
-  buildApp, echo, listen, startServer, startUntyped, type App, type UntypedRoute
-} from '../helpers/server.ts'
+import { echo, startServer, startUntyped, type UntypedRoute } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 
 type Check = (ws: any) => unknown
@@ -77,23 +75,6 @@ void t.test('a hook does not reject by returning false, or by a late reply', asy
   const client = await connect(t, late.url('/'))
   lookup.open()
   t.equal(await client.ask('in'), 'in')
-})
-
-void t.test('a second done cancels a rejection while an async error handler runs', async (t) => {
-  const report = gate()
-  const { url } = await startServer(t, (app) => app.get('/', {
-    preHandler (_request, _reply, done) {
-      done(new Error('Forbidden'))
-      done()
-    },
-    async errorHandler (error) {
-      await report.opened
-      throw error
-    },
-    websocketHandler: echo
-  }))
-  t.equal(await ask(t, url('/'), 'in'), 'in')
-  report.open()
 })
 
 // init and guard

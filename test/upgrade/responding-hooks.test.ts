@@ -1,4 +1,3 @@
-import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import cookie from '@fastify/cookie'
 import jwt from '@fastify/jwt'
 import session from '@fastify/session'
@@ -104,8 +103,10 @@ const FAILURES: Record<string, object> = {
   }
 }
 
+const ALREADY_REJECTED = { statusCode: 500, code: 'FST_WEBSOCK_ALREADY_REJECTED' }
+
 for (const [name, options] of Object.entries(FAILURES)) {
-  void t.test(`an error handler can admit a client after ${name}`, async (t) => {
+  void t.test(`an error handler cannot admit a client after ${name}`, async (t) => {
     const { url } = await startServer(t, (app) => app.get('/', {
       ...options,
       errorHandler (_error, request, reply) {
@@ -114,27 +115,11 @@ for (const [name, options] of Object.entries(FAILURES)) {
       },
       websocketHandler: echo
     }))
-    t.equal(await (await connect(t, url('/'))).ask('hello'), 'hello')
+    t.hasStrict((await refused(url('/'))).json(), ALREADY_REJECTED)
   })
 }
 
-void t.test('an error handler can make room for a client at a connection limit', async (t) => {
-  let oldSocket: any
-  const { url } = await startServer(t, (app) => app.get('/', {
-    async onRequest (request) { oldSocket ??= request.socket },
-    async errorHandler (_error, request, reply) {
-      old.close()
-      await until(() => oldSocket.closed)
-      await turns()
-      return await request.routeOptions.handler.call(app, request, reply)
-    },
-    websocketHandler: echo
-  }), { websock: { maxConnections: 1 } })
-  const old = await connect(t, url('/'))
-  t.equal(await (await connect(t, url('/'))).ask('hello'), 'hello')
-})
-
-void t.test('a wrapper finishes if an async error handler admits the client', async (t) => {
+void t.test('a wrapper finishes if an async error handler calls the handler', async (t) => {
   let inUse = (): number => NaN
   const { url } = await startServer(t, (app) => {
     inUse = lendToHandlers(app)
@@ -149,8 +134,22 @@ void t.test('a wrapper finishes if an async error handler admits the client', as
       websocketHandler: echo
     })
   })
-  t.equal(await (await connect(t, url('/'))).ask('hello'), 'hello')
-  t.equal(inUse(), 0)
+  t.hasStrict((await refused(url('/'))).json(), ALREADY_REJECTED)
+  await until(() => inUse() === 0)
+})
+
+void t.test('an error that is sent while the 101 is in its hooks rejects', async (t) => {
+  const onError = gate()
+  const { app, url } = await startServer(t, (app) => app.get('/', {
+    async onSend (_request, reply) {
+      if (reply.statusCode === 101) reply.send(new Error('deadline'))
+    },
+    onError: () => onError.opened,
+    websocketHandler: echo
+  }))
+  await refused(url('/'))
+  onError.open()
+  t.equal(app.websock.connections.size, 0)
 })
 
 void t.test('an async error handler can await a reply that it has hijacked', async (t) => {
@@ -177,7 +176,7 @@ const PASSING_ON: Record<string, (error: Error, request: unknown, reply: any) =>
 }
 
 for (const [name, errorHandler] of Object.entries(PASSING_ON)) {
-  void t.test(`an error handler can admit a client after a child ${name} the error`, async (t) => {
+  void t.test(`no error handler admits a client after a child ${name} the error`, async (t) => {
     const { url } = await startServer(t, (app) => {
       app.setErrorHandler((_error, request, reply) =>
         request.routeOptions.handler.call(app, request, reply))
@@ -187,26 +186,9 @@ for (const [name, errorHandler] of Object.entries(PASSING_ON)) {
         websocketHandler: echo
       })
     })
-    t.equal(await (await connect(t, url('/'))).ask('hello'), 'hello')
+    t.hasStrict((await refused(url('/'))).json(), ALREADY_REJECTED)
   })
 }
-
-void t.test('a parent error handler can admit a client while handlers are traced', async (t) => {
-  // With a subscriber, Fastify sets the error's status before any error handler runs.
-  const subscriber = (): void => {}
-  subscribe('tracing:fastify.request.handler:start', subscriber)
-  t.teardown(() => unsubscribe('tracing:fastify.request.handler:start', subscriber))
-  const { url } = await startServer(t, (app) => {
-    app.setErrorHandler((_error, request, reply) =>
-      request.routeOptions.handler.call(app, request, reply))
-    app.get('/', {
-      preHandler: async () => { throw new Error('no token') },
-      errorHandler: PASSING_ON.throws!,
-      websocketHandler: echo
-    })
-  })
-  t.equal(await (await connect(t, url('/'))).ask('hello'), 'hello')
-})
 
 void t.test('an error handler does not inherit the 101 if a limit is reached late', async (t) => {
   const hook = gate()
@@ -241,6 +223,10 @@ void t.test('a hook that calls done with an error, and then again, rejects', asy
     preHandler (_request, _reply, done) {
       done(Object.assign(new Error('no token'), { statusCode: 401 }))
       done()
+    },
+    async errorHandler (error) {
+      await turns()
+      throw error
     },
     onSend: () => turns(),
     websocketHandler: echo

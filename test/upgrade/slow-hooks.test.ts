@@ -145,6 +145,18 @@ void t.test('destroys a stream that a hook sends after the timeout', async (t) =
   await t.resolves(ended)
 })
 
+void t.test('cancels a web stream that a hook sends after the timeout', async (t) => {
+  const server = await start(t, 'preHandler', { upgradeTimeoutMs: 30 })
+  for (const isResponse of [false, true]) {
+    const { gone, finishHook } = await server.enterHook()
+    await gone
+    let isCancelled = false
+    const stream = new ReadableStream({ cancel () { isCancelled = true } })
+    finishHook((reply) => reply.send(isResponse ? new Response(stream) : stream))
+    await t.resolves(until(() => isCancelled))
+  }
+})
+
 void t.test('destroys a stalled response closeTimeoutMs after its deadline', async (t) => {
   const server = await start(t, 'preHandler', { upgradeTimeoutMs: 1000, closeTimeoutMs: 30 })
   const { client, gone, finishHook } = await server.enterHook()

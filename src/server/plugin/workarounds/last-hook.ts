@@ -9,7 +9,7 @@ import type { RouteOptions } from 'fastify'
  */
 export function addLastHook (
   route: RouteOptions,
-  name: 'onRequest' | 'onSend',
+  name: 'onRequest' | 'preHandler' | 'onSend',
   hook: (...args: never[]) => unknown
 ): void {
   let hooks: unknown[] = [...listOf<unknown>(route[name])]
