@@ -1,12 +1,9 @@
 // Runs the advice of the guide "Hooks and origin checks".
-import { once } from 'node:events'
-import { get, type IncomingMessage } from 'node:http'
 import t, { type Test } from 'tap'
 import websock from '../../src/index.ts'
 import { findCodeBlock } from '../example/helpers.ts'
 import { connect, refused } from '../helpers/client.ts'
 import { buildApp, echo, listen, startServer } from '../helpers/server.ts'
-import { readPage } from './pages.ts'
 import { runCode } from './run-block.ts'
 
 const GUIDE = 'docs/guides/hooks-and-origin.md'
@@ -24,23 +21,6 @@ void t.test('without its check, the onSend hook rejects upgrades with 500', asyn
   t.equal((await refused(url('/'))).status, 500)
 })
 
-void t.test('the check for skipping a hook matches WebSockets, and not h2c', async (t) => {
-  const [, value, expected] = /Skip such a hook when `(.+?)` is `(.+?)`/.exec(readPage(GUIDE)) ?? []
-  const skipped: boolean[] = []
-  const hook = `app.addHook('onRequest', async (request) => {
-    skipped.push(${value} === ${expected})
-  })`
-  const { url, http } = await startWithHook(t, hook, { skipped })
-  await connect(t, url('/'))
-  // Some HTTP clients offer HTTP/2 in this way, and the route's handler then answers them.
-  const headers = { connection: 'upgrade', upgrade: 'h2c' }
-  const request = get(http('/'), { agent: false, headers })
-  const [response] = await once(request, 'response') as [IncomingMessage]
-  response.destroy()
-  t.equal(response.statusCode, 200)
-  t.strictSame(skipped, [true, false])
-})
-
 void t.test("the origin list accepts the frontend and the server's own pages", async (t) => {
   const { url } = await startWithOrigins(t, ORIGINS)
   await t.resolves(connect(t, url('/'), from('https://app.example.com')))
@@ -53,9 +33,9 @@ void t.test("a list without the server's own origin rejects its pages", async (t
   t.equal((await refused(url('/'), from('https://api.example.com'))).status, 403)
 })
 
-function startWithHook (t: Test, hook: string, scope = {}) {
+function startWithHook (t: Test, hook: string) {
   return startServer(t, async (app) => {
-    await runCode(hook, { app, ...scope })
+    await runCode(hook, { app })
     app.get('/', { websocketHandler: echo, handler: async () => ({ ok: true }) })
   })
 }

@@ -39,7 +39,7 @@ for (const way of ['post', 'publish', 'broadcast', 'stop']) {
 }
 
 for (const ending of ['the client leaves', 'the upgrade times out']) {
-  test(`neither onResponse nor terminate runs if ${ending} during a hook`, async (t, clock) => {
+  test(`onResponse runs, but not terminate, if ${ending} during a hook`, async (t, clock) => {
     const events: string[] = []
     const lookup = gate()
     let socket: Socket | undefined
@@ -67,7 +67,7 @@ for (const ending of ['the client leaves', 'the upgrade times out']) {
     lookup.open()
     await until(() => socket?.closed === true)
     await turns()
-    t.strictSame(events, ['onRequest'])
+    t.strictSame(events, ['onRequest', 'onResponse'])
   })
 }
 

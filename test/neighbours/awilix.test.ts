@@ -5,7 +5,7 @@ import t, { type Test } from 'tap'
 import { createProcedure } from '../../src/index.ts'
 import { apiOf, findCodeBlock, openClient } from '../example/helpers.ts'
 import { startServer, type Handler } from '../helpers/server.ts'
-import { until } from '../helpers/until.ts'
+import { turns, until } from '../helpers/until.ts'
 import { procedure } from '../procedures/server.ts'
 
 const fromState = procedure.query({ handler: (_input, { state }) => state.resolve('service') })
@@ -17,34 +17,38 @@ async function start (t: Test, service: object, callbacks: Handler = {}) {
   diContainer.register({
     service: asFunction(() => ++created).scoped().disposer((number) => disposed.push(number))
   })
-  const handler: Handler = { init: ({ request }, ws) => ws.ok(request.diScope), ...callbacks }
   const { app, url } = await startServer(t, async (app) => {
     await app.register(fastifyAwilixPlugin)
-    app.get('/http', async ({ diScope }) => diScope.resolve('service'))
-    app.get('/', { websocketHandler: { ...handler, procedures: { service } } } as never)
+    app.get('/', { websocketHandler: { ...callbacks, procedures: { service } } } as never)
   })
   return { app, disposed, api: apiOf(openClient(t, url('/'))) }
 }
 
-void t.test("calls share a connection's scope, which the plugin never disposes of", async (t) => {
-  const { app, api, disposed } = await start(t, fromState)
-  t.strictSame(await Promise.all([api.service(), api.service()]), [1, 1])
-  await app.inject('/http')
-  await app.close()
-  t.strictSame(disposed, [2], 'only the scope of the HTTP request')
+void t.test("the plugin disposes of the request's scope after init", async (t) => {
+  const readState = procedure.query({ handler: (_input, { state }) => state })
+  const { api, disposed } = await start(t, readState, {
+    async init ({ request }, ws) {
+      const service = request.diScope.resolve('service')
+      await turns()
+      return ws.ok({ service, disposedDuringInit: [...disposed] })
+    }
+  })
+  t.strictSame(await api.service(), { service: 1, disposedDuringInit: [] })
+  await until(() => disposed.length > 0)
+  t.strictSame(disposed, [1])
 })
 
-void t.test('terminate can dispose of the scope', async (t) => {
-  const { app, api, disposed } = await start(t, fromState, {
-    terminate: (_reason, diScope) => diScope.dispose()
-  })
-  await api.service()
+void t.test("the recipe's scope lasts as long as the connection", async (t) => {
+  const block = findCodeBlock('example/recipes/call-scope.md', 'withScope')
+  const build = runInThisContext(`(diContainer) => (${block.slice(block.indexOf('= {') + 1)})`)
+  const { app, api, disposed } = await start(t, fromState, build(diContainer))
+  t.strictSame([await api.service(), await api.service(), disposed], [1, 1, []])
   await app.close()
   t.strictSame(disposed, [1])
 })
 
 void t.test("the recipe's middleware creates and disposes of a scope for each call", async (t) => {
-  const block = findCodeBlock('example/recipes/call-scope.md', 'createScope')
+  const block = findCodeBlock('example/recipes/call-scope.md', 'export const scoped')
   const [, expression] = block.split('export const scoped =')
   const build = runInThisContext(`(createProcedure, diContainer) => ${expression}`)
   const scoped: typeof procedure = build(createProcedure, diContainer)

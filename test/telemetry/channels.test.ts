@@ -391,6 +391,6 @@ void t.test('logs client errors without the content of messages or headers', asy
     t.strictSame(linesWith('secret'), [])
     t.strictSame(linesWith('t0ken'), ['incoming request'], 'Fastify logs the URL')
     t.equal(linesWith('10.1.2.3').length, problem === undefined ? 1 : 0)
-    t.strictSame(linesWith('request completed'), [], 'Fastify never logs this for an upgrade')
+    t.strictSame(linesWith('request completed'), ['request completed'])
   }
 })

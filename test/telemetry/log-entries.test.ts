@@ -83,7 +83,7 @@ test('a connection logs no message, header or cookie at any level', async (t) =>
   await client.ask(SECRET)
   client.close()
   await until(() => entriesOf(server, 'websocket closed').length > 0)
-  t.strictSame(entriesOf(server, 'request completed'), [])
+  t.hasStrict(entriesOf(server, 'request completed'), [{ res: { statusCode: 101 } }])
   await refused(server.url('/'), { headers, origin: 'https://other.example' })
   assertLogged(t, server, 'websocket closed', { level: INFO })
   t.match(server.logs.find(({ err }) => err)?.err?.message, 'https://other.example')

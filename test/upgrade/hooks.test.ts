@@ -125,10 +125,10 @@ function callsOf (...phases: string[]): string[] {
 
 const ERROR_PHASES = ['onError', 'preSerialization', 'onSend', 'onResponse']
 
-void t.test('runs each hook once and in order, and then init', async (t) => {
+void t.test('runs each hook once and in order, with init before onResponse', async (t) => {
   const { calls, url } = await startRecordingHooks(t)
   await (await connect(t, url('/ws'))).next()
-  t.strictSame(calls, [...callsOf(...PHASES, 'onSend'), 'init'])
+  t.strictSame(calls, [...callsOf(...PHASES, 'onSend'), 'init', ...callsOf('onResponse')])
 })
 
 void t.test('checks the origin right after the onRequest hooks', async (t) => {

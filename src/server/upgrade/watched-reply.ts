@@ -1,5 +1,9 @@
 import type { FastifyReply } from 'fastify'
+import { writeLog } from '../log.ts'
 import { makeSettleable } from './awaited-reply.ts'
+
+/** As in nginx. It is never sent. */
+const CLIENT_CLOSED_REQUEST = 499
 
 /**
  * Follows the Fastify reply of an upgrade on a WebSocket route.
@@ -11,6 +15,9 @@ export class WatchedReply {
   readonly #reply: FastifyReply
   #hasBegun = false
   #hasPassedHooks = false
+  #hasFinished = false
+  /** Set once the upgrade has ended without the 101: the status that onResponse hooks see. */
+  #lateStatus: number | undefined
   /** Set if the route's handler has returned before the response was sent. */
   #settle: (() => void) | undefined
 
@@ -40,8 +47,23 @@ export class WatchedReply {
     this.#settle?.()
   }
 
-  /** Called when the upgrade has ended without the 101. Hooks that are running may finish. */
-  abandon (): void {
+  /** Notes that Node has sent the response, so that Fastify ends the request itself. */
+  markFinished (): void { this.#hasFinished = true }
+
+  /** Ends the request, once: Fastify logs its completion, and runs the onResponse hooks. */
+  finish (): void {
+    if (this.#hasFinished) return
+    this.#hasFinished = true
+    // One listener is that of `Upgrade`. Fastify adds its own only if it has something to do.
+    if (this.#reply.raw.listenerCount('finish') > 1) process.nextTick(emitFinish, this.#reply)
+  }
+
+  /**
+   * Called when the upgrade has ended without the 101. Hooks that are running may finish. `status`
+   * is what the client has received instead, if anything.
+   */
+  abandon (status: number = CLIENT_CLOSED_REQUEST): void {
+    this.#lateStatus = status
     const { raw, sent } = this.#reply
     if (sent || this.#hasPassedHooks) return this.drop()
     // Fastify skips the onSend hooks after they have failed repeatedly, and a hook can use `raw`.
@@ -59,6 +81,19 @@ export class WatchedReply {
   drop (payload?: unknown): void {
     if (payload !== undefined) discard(payload)
     this.release()
+    // A second response after the 101 must not end the request while `init` runs.
+    if (this.#lateStatus === undefined || this.#hasFinished) return
+    this.#reply.raw.statusCode = this.#lateStatus
+    this.finish()
+  }
+}
+
+function emitFinish (reply: FastifyReply): void {
+  try {
+    reply.raw.emit('finish')
+  } catch (err) {
+    // Fastify catches the errors of hooks, but not those of its logger or of other listeners.
+    writeLog(() => reply.log, 'error', { err }, 'a listener of an upgrade response failed')
   }
 }
 
