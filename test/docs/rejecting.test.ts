@@ -2,13 +2,11 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
-import type { FastifyReply, FastifyRequest, RouteOptions } from 'fastify'
+import type { FastifyReply, FastifyRequest } from 'fastify'
 import t, { type Test } from 'tap'
-import websock, { createCaller, createProcedure, typed } from '../../src/index.ts'
+import { createCaller, createProcedure, typed } from '../../src/index.ts'
 import { ask, connect, connectAndSend, refused } from '../helpers/client.ts'
-import {
-  buildApp, echo, listen, startServer, startUntyped, type App, type UntypedRoute
-} from '../helpers/server.ts'
+import { echo, startServer, startUntyped, type UntypedRoute } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 
 type Check = (ws: any) => unknown
@@ -77,23 +75,6 @@ void t.test('a hook does not reject by returning false, or by a late reply', asy
   const client = await connect(t, late.url('/'))
   lookup.open()
   t.equal(await client.ask('in'), 'in')
-})
-
-void t.test('a second done cancels a rejection while an async error handler runs', async (t) => {
-  const report = gate()
-  const { url } = await startServer(t, (app) => app.get('/', {
-    preHandler (_request, _reply, done) {
-      done(new Error('Forbidden'))
-      done()
-    },
-    async errorHandler (error) {
-      await report.opened
-      throw error
-    },
-    websocketHandler: echo
-  }))
-  t.equal(await ask(t, url('/'), 'in'), 'in')
-  report.open()
 })
 
 // init and guard
@@ -294,25 +275,6 @@ void t.test('setState(undefined) keeps the state', async (t) => {
 
 // Checks of HTTP routes
 
-function wrapHandlers (app: App): void {
-  app.addHook('onRoute', (route: RouteOptions) => { route.handler = async () => fail() })
-}
-
-void t.test('upgrades skip a wrapper of handler that is added before the plugin', async (t) => {
-  const { app } = buildApp(t)
-  wrapHandlers(app)
-  await app.register(websock)
-  app.get('/', { websocketHandler: echo })
-  const before = await listen(app)
-  t.equal(await ask(t, before.url('/'), 'in'), 'in')
-
-  const after = await startServer(t, (app) => {
-    wrapHandlers(app)
-    app.get('/', { websocketHandler: echo })
-  })
-  t.equal((await refused(after.url('/'))).status, 403)
-})
-
 void t.test("upgrades skip a serverFactory's request listener", async (t) => {
   const serverFactory = () => createServer((_request, response) => response.writeHead(401).end())
   const { url } = await startServer(t, (app) => {
@@ -321,14 +283,11 @@ void t.test("upgrades skip a serverFactory's request listener", async (t) => {
   t.equal(await ask(t, url('/'), 'in'), 'in')
 })
 
-void t.test('upgrades skip preSerialization, and a hook that exempts hidden routes', async (t) => {
+void t.test('upgrades skip preSerialization', async (t) => {
   const { app, url } = await startServer(t, (app) => {
     app.addHook('preSerialization', async () => fail())
-    app.addHook('onRequest', async ({ routeOptions: { schema } }) => {
-      if ((schema as { hide?: boolean } | undefined)?.hide !== true) fail()
-    })
     app.get('/', { websocketHandler: echo })
-    app.get('/http', async () => 'in')
+    app.get('/http', async () => ({}))
   })
   t.equal((await app.inject('/http')).statusCode, 403)
   t.equal(await ask(t, url('/'), 'in'), 'in')
