@@ -1,5 +1,4 @@
 import fastifyWebsocket from '@fastify/websocket'
-import fp from 'fastify-plugin'
 import t, { type Test } from 'tap'
 import websock from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
@@ -7,9 +6,8 @@ import { connect } from '../helpers/client.ts'
 import { buildApp, echo, startRoute } from '../helpers/server.ts'
 
 /** Declares a WebSocket route with further route options, and returns the warnings. */
-async function warningsFor (t: Test, options: object, neighbour?: string): Promise<string[]> {
+async function warningsFor (t: Test, options: object): Promise<string[]> {
   const { app, logs } = buildApp(t)
-  if (neighbour !== undefined) await app.register(fp(async () => {}, { name: neighbour }))
   await app.register(websock)
   app.get('/', { ...options, websocketHandler: echo })
   await app.ready()
@@ -18,23 +16,9 @@ async function warningsFor (t: Test, options: object, neighbour?: string): Promi
 }
 
 void t.test('a message schema outside schema.websocket logs where it belongs', async (t) => {
-  t.strictSame(await warningsFor(t, { schema: { receive: { type: 'object' } } }), [
-    'GET:/: `schema.receive` has no effect. Write `schema: { websocket: { receive } }`'
+  t.strictSame(await warningsFor(t, { schema: { send: { type: 'object' } } }), [
+    'GET:/: `schema.send` has no effect. Write `schema: { websocket: { send } }`'
   ])
-})
-
-void t.test('an option beside websocketHandler logs where it belongs', async (t) => {
-  t.strictSame(await warningsFor(t, { maxMessageBytes: 100, maxConnections: 5 }), [
-    'GET:/: `maxMessageBytes` has no effect beside `websocketHandler`. ' +
-      'Write `websocketOptions: { maxMessageBytes }`',
-    'GET:/: `maxConnections` has no effect beside `websocketHandler`. ' +
-      'Write `app.register(websock, { maxConnections })`'
-  ])
-  for (const options of [
-    { checkOrigin: false }, { compress: true }, { compress: {} }, { rateLimit: { messages: 5 } }
-  ]) {
-    t.equal((await warningsFor(t, options)).length, 1, JSON.stringify(options))
-  }
 })
 
 void t.test('the route options of Fastify and of other plugins log nothing', async (t) => {
@@ -48,7 +32,6 @@ void t.test('the route options of Fastify and of other plugins log nothing', asy
   ]) {
     t.strictSame(await warningsFor(t, options), [], JSON.stringify(options))
   }
-  t.strictSame(await warningsFor(t, { compress: {} }, '@fastify/compress'), [])
 })
 
 for (const hasEngine of [false, true]) {

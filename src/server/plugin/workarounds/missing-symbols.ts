@@ -5,7 +5,8 @@ import { readSymbol } from '../../upgrade/read-symbol.ts'
 const CONSEQUENCES = {
   'fastify.hooks':
     'a client can still get the 101 after it was rejected by an onRequest hook that was added ' +
-    'before this plugin and does not return its reply',
+    'before this plugin and does not return its reply, and a check in the wrong place does not ' +
+    'fail the startup',
   'fastify.options':
     'messages ignore `ajv` and `serializerOpts`, and long polling and upgrades beside another ' +
     'listener ignore `rewriteUrl` and custom constraints'

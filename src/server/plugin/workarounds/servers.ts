@@ -1,5 +1,7 @@
 import type { Server } from 'node:http'
-import type { FastifyInstance, FastifyServerOptions, onRequestHookHandler } from 'fastify'
+import type {
+  FastifyInstance, FastifyServerOptions, onRequestHookHandler, RouteOptions
+} from 'fastify'
 import { readSymbol } from '../../upgrade/read-symbol.ts'
 
 /** Returns the options of `Fastify()`, of which `initialConfig` has only a part. */
@@ -28,6 +30,14 @@ export function ownsServer (instance: FastifyInstance): boolean {
 export function precedeRequestHooks (instance: FastifyInstance, hook: onRequestHookHandler): void {
   const hooks = readSymbol(instance, 'fastify.hooks') as { onRequest?: unknown } | undefined
   if (Array.isArray(hooks?.onRequest) && hooks.onRequest.length > 0) hooks.onRequest.unshift(hook)
+}
+
+/** Adds a hook ahead of the context's onRoute hooks. */
+export function precedeRouteHooks (
+  instance: FastifyInstance, hook: (route: RouteOptions) => void
+): void {
+  const hooks = readSymbol(instance, 'fastify.hooks') as { onRoute?: unknown } | undefined
+  if (Array.isArray(hooks?.onRoute)) hooks.onRoute.unshift(hook)
 }
 
 /** Applies `forceCloseConnections` again, to the connections that followed Fastify's own pass. */
