@@ -81,16 +81,16 @@ for (const [name, startApp, path] of [
   })
 }
 
-void t.test('only a ported route rejects an origin that @fastify/cors allows', async (t) => {
+void t.test('every route rejects an origin that @fastify/cors allows', async (t) => {
   const { url } = await start(t, async (app) => {
     await app.register(cors, { origin: [FRONTEND] })
     await app.register(websock)
   })
-  t.equal((await refused(url('/after/chat/ann'), { origin: FRONTEND })).status, 403)
-  const unported = await connect(t, url('/before/chat/ann'), { origin: FRONTEND })
-  t.strictSame(await unported.askJson(SAY), SAID)
-  const withoutOrigin = await connect(t, url('/after/chat/ann'))
-  t.strictSame(await withoutOrigin.askJson(SAY), SAID)
+  for (const path of ['/before/chat/ann', '/after/chat/ann']) {
+    t.equal((await refused(url(path), { origin: FRONTEND })).status, 403)
+    const withoutOrigin = await connect(t, url(path))
+    t.strictSame(await withoutOrigin.askJson(SAY), SAID)
+  }
 })
 
 void t.test('the shared list allows the same origins for HTTP and WebSockets', async (t) => {

@@ -89,7 +89,8 @@ void t.test('passes the same arguments as Mercurius alone', async (t) => {
       calls.push({ ...args[0], req: args[0].req.url, count: args.length })
     const origin = 'https://app.example.com'
     for (const startOne of [start, startWithoutPlugin]) {
-      const { port } = await startOne(t, check, { fastify: fastify as {} })
+      const { port } =
+        await startOne(t, check, { fastify: fastify as {}, websock: { checkOrigin: [origin] } })
       const options = { ...stranger, origin, rejectUnauthorized: false }
       await connect(t, `${scheme}://127.0.0.1:${port}/graphql?a`, options)
     }
@@ -98,17 +99,20 @@ void t.test('passes the same arguments as Mercurius alone', async (t) => {
   }
 })
 
-void t.test('an async check rejects with false, and warns once of undefined', async (t) => {
-  const { url, logs } =
-    await start(t, async ({ req: { headers } }) => headers['x-key'] && headers['x-key'] === 'right')
-  await connect(t, url('/graphql'), member)
-  t.equal((await refused(url('/graphql'), { headers: { 'x-key': 'wrong' } })).status, 401)
-  t.strictSame(logs, [])
-  await connect(t, url('/graphql'), stranger)
-  await connect(t, url('/graphql'), stranger)
-  t.equal(logs.length, 1)
-  t.match(logs[0], { level: 40, route: '/graphql', msg: /`verifyClient`.* return `false`/ })
-})
+for (const result of [false, undefined, null, 0, '']) {
+  const findSession = async ({ req }: any) => req.headers['x-key'] === 'right' ? {} : result
+  for (const [how, check] of Object.entries<Check>({
+    returned: findSession,
+    'passed to the callback': (info, next) => next(findSession(info))
+  })) {
+    void t.test(`a promise of ${JSON.stringify(result)} that is ${how} rejects`, async (t) => {
+      const { url, logs } = await start(t, check)
+      await connect(t, url('/graphql'), member)
+      t.equal((await refused(url('/graphql'), stranger)).status, 401)
+      t.strictSame(logs, [])
+    })
+  }
+}
 
 const fail = () => { throw new Error('no table sessions') }
 const FAILING: Record<string, Check> = {
@@ -116,6 +120,7 @@ const FAILING: Record<string, Check> = {
   rejects: async () => fail(),
   'throws before its callback': (_info, next) => next(fail()),
   'rejects before its callback': async (_info, next) => next(fail()),
+  'passes a rejected promise': (_info, next) => next(Promise.reject(new Error('no table'))),
   'gives an invalid status': (_info, next) => next(false, 4401),
   'gives an invalid header': (_info, next) => next(false, 401, 'no', { 'x-why': 'a\r\nb' })
 }
