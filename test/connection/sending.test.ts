@@ -185,7 +185,7 @@ void t.test('ref.close closes the connection asynchronously', async (t) => {
 const RETURNS: Readonly<Record<string, NonNullable<Handler['handleIn']>>> = {
   '/forgotten' (_message, _state, ws) { ws.push('lost'); ws.send('sent') },
   '/twice' (_message, _state, ws) { ws.push('lost'); return ws.push('sent') },
-  async '/async' (_message, _state, ws) { await nextTurn(); ws.stop(); ws.send('sent') },
+  async '/async' (_message, _state, ws) { await nextTurn(); ws.push('lost'); ws.send('sent') },
   '/timer' (_message, _state, ws) { setImmediate(() => { ws.push('lost'); ws.send('sent') }) },
   '/info' (_message, _state, ws) { ws.post('lost'); return ws.push('sent') },
   '/right' (_message, _state, ws) { const result = ws.push('sent'); return result }
@@ -203,7 +203,7 @@ void t.test('unreturned results and unhandled infos warn once per route', async 
     await nextTurn()
     await nextTurn()
     const lines = server.logs.splice(0).map(({ level, msg, route }) => `${level} ${route} ${msg}`)
-    const mistake = path === '/info' ? 'an info was ' : 'ws.push() or'
+    const mistake = path === '/info' ? 'an info was ' : 'ws.push() was'
     t.equal(lines.length, path === '/right' ? 0 : 1, path)
     for (const line of lines) t.ok(line.startsWith(`40 ${path} ${mistake}`), line)
   }

@@ -105,7 +105,7 @@ const INITS: Record<string, readonly [check: Check, accepts: boolean]> = {
   'returns a state without ws.ok': [() => ({ user: 'ann' }), false],
   'returns true': [() => true, false],
   'returns ws.push': [(ws) => ws.push({ error: 'unauthorized' }), true],
-  'does not return its ws.stop': [(ws) => { ws.stop('normal', REJECTED) }, true],
+  'does not return its ws.stop': [(ws) => { ws.stop('normal', REJECTED) }, false],
   'returns after the client has left': [untilClosing, true],
   'catches the error of ws.ask': [(ws) => ws.ask({ event: 'token' }).catch(() => {}), true],
   'throws after the client has left': [(ws) => untilClosing(ws).then(fail), false],
@@ -130,7 +130,7 @@ const GUARDS: Record<string, readonly [check: Check, accepts: boolean]> = {
   'returns ws.stop': [(ws) => ws.stop('normal', REJECTED), false],
   'returns ws.push': [(ws) => ws.push({ error: 'forbidden' }), false],
   'calls ws.send': [(ws) => { ws.send({ error: 'forbidden' }) }, true],
-  'does not return its ws.stop': [(ws) => { ws.stop('normal', REJECTED) }, true]
+  'does not return its ws.stop': [(ws) => { ws.stop('normal', REJECTED) }, false]
 }
 
 for (const [name, [check, accepts]] of Object.entries(GUARDS)) {

@@ -10,7 +10,7 @@ const INVALID_RETURNS: Record<string, (call: any) => unknown> = {
   'an error': () => statusError(403),
   'an array': () => [],
   'a promise of false': async () => false,
-  'ws.stop()': ({ ws }) => ws.stop()
+  'ws.push()': ({ ws }) => ws.push('forbidden')
 }
 
 for (const [name, produce] of Object.entries(INVALID_RETURNS)) {
@@ -38,8 +38,12 @@ void t.test('a result of `ws` is never sent, because it contains the state', asy
   const { peer } = await start(t, {
     leak: procedure.mutation({ input: typed(), handler: (name, { ws }) => ws[name]('normal') })
   })
-  for (const name of ['ok', 'push', 'stop']) peer.call('leak', name, name)
-  t.strictSame(await peer.rest(), ['ok 500', 'push 500', 'stop 500'])
+  for (const name of ['ok', 'push']) peer.call('leak', name, name)
+  t.strictSame(await peer.rest(), ['ok 500', 'push 500'])
+  const before = peer.client.received.length
+  peer.call('leak', 'stop', 'stop')
+  t.equal((await peer.client.closed).code, 1000)
+  t.equal(peer.client.received.length, before)
 })
 
 const INVALID_CALLS: Record<string, object> = {

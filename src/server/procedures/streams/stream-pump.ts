@@ -10,6 +10,7 @@ import type { StreamSource } from './stream-source.ts'
 
 export interface PumpedCall extends CallScope {
   readonly ref: RequestRef
+  readonly mayHaveStopped: boolean
   disconnect (): void
 }
 
@@ -49,6 +50,7 @@ export class StreamPump {
       if (call.hasWaits) await call.awaitWaits()
       // The end of the stream needs room too.
       while (!call.hasEnded && !queue.isReady) await this.#awaitSocket()
+      if (call.mayHaveStopped) call.disconnect()
       if (call.hasEnded || done === true) return
       const frame = call.procedure.encoder.message(call.ref, value)
       sendOrClose(this.#connection, frame)
