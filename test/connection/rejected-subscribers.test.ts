@@ -3,7 +3,7 @@ import { topic, typed } from '../../src/index.ts'
 import { connectAndSend } from '../helpers/client.ts'
 import { startUntyped, type UntypedRoute } from '../helpers/server.ts'
 import { turns } from '../helpers/until.ts'
-import { procedure, start } from '../procedures/server.ts'
+import { procedure, start, statusError } from '../procedures/server.ts'
 
 const history = topic('history', { keep: { messages: 10, ms: 60_000 } })
 const schema = { websocket: { receive: typed(), send: typed() } }
@@ -29,6 +29,9 @@ async function subscribeAndCheck (ws: any): Promise<void> {
 
 const REJECTIONS: Record<string, [code: number, reject: (ws: any) => unknown]> = {
   'a stop with its own code': [4403, (ws) => ws.stop('normal', [4403, 'not a member'])],
+  'a stop with 1000': [1000, (ws) => ws.stop()],
+  'a stop that is not returned': [1000, (ws) => { ws.stop() }],
+  'ref.close': [4403, (ws) => { ws.ref.close(4403) }],
   'a stop with an error': [1011, (ws) => ws.stop(new Error('not a member'))],
   'a stop with 1001': [1001, (ws) => ws.stop('normal', 1001)],
   'a restart': [1012, (ws) => ws.stop('restart')],
@@ -50,15 +53,70 @@ for (const callback of ['init', 'guard', 'handleIn']) {
   }
 }
 
-void t.test('a stop with code 1000 delivers the output of a job', async (t) => {
+void t.test('a task that closes delivers the output of a job', async (t) => {
   const outcome = await outcomeOf(t, {
-    async handleIn (_message, _state, ws) {
+    handleIn (_message, _state, ws) {
       ws.subscribe('job')
-      await ws.server.websock.broadcast('job', 'done')
-      return ws.stop()
+      ws.run(async () => {
+        await turns()
+        await ws.server.websock.broadcast('job', 'done')
+        ws.close()
+      })
     }
   })
   t.strictSame(outcome, { code: 1000, received: ['done'] })
+})
+
+const DEPARTURES: Record<string, [received: string[], leave: (ws: any) => unknown]> = {
+  'ws.unsubscribe': [['public'], (ws) => ws.unsubscribe('room')],
+  revoke: [['public'], (ws) => ws.server.websock.revoke('room')],
+  endJoins: [['private', 'public'], (ws) => ws.server.websock.endJoins('room')],
+  'a new subscription': [['private', 'public'], (ws) => {
+    ws.unsubscribe('room')
+    ws.subscribe('room')
+  }]
+}
+
+for (const [name, [received, leave]] of Object.entries(DEPARTURES)) {
+  void t.test(`after ${name}, the client receives: ${received.join(', ')}`, async (t) => {
+    const outcome = await outcomeOf(t, {
+      async init (_args, ws) {
+        for (const name of ['room', 'lobby']) ws.subscribe(name)
+        await turns()
+        ws.server.websock.broadcast('room', 'private')
+        ws.server.websock.broadcast('lobby', 'public')
+        await leave(ws)
+      },
+      handleIn: (_message, _state, ws) => ws.stop()
+    })
+    t.strictSame(outcome, { code: 1000, received })
+  })
+}
+
+void t.test('a call that unsubscribes and fails drops the held broadcasts', async (t) => {
+  const enter = procedure.mutation({
+    async handler (_input, { ws }) {
+      ws.subscribe('room')
+      await ws.server.websock.broadcast('room', 'private')
+      ws.unsubscribe('room')
+      throw statusError(403)
+    }
+  })
+  const { peer } = await start(t, { enter }, { schemas: { send: typed() } })
+  peer.call('enter', 1)
+  t.strictSame(await peer.rest(), ['1 403'])
+})
+
+void t.test('a stop that waits for an append drops the held broadcasts', async (t) => {
+  const outcome = await outcomeOf(t, {
+    handleIn (_message, _state, ws) {
+      ws.subscribe('room')
+      void ws.append(history, { text: 'denied' }, { id: 'audit' })
+      queueMicrotask(() => ws.server.websock.broadcast('room', 'private'))
+      return ws.stop('normal', 4403)
+    }
+  })
+  t.strictSame(outcome, { code: 4403, received: [] })
 })
 
 void t.test('a synchronous callback delivers its own broadcast with any code', async (t) => {
@@ -84,11 +142,10 @@ void t.test('a synchronous callback after an async guard does so too', async (t)
   t.strictSame(outcome, { code: 4000, received: ['game over'] })
 })
 
-void t.test('a stop delivers the broadcasts of a topic that was subscribed before', async (t) => {
+void t.test('a stop does not affect a topic that the callback has not subscribed to', async (t) => {
   const outcome = await outcomeOf(t, {
-    init (_args, ws) { ws.subscribe('lobby') },
+    init (_args, ws) { for (const name of ['lobby', 'room']) ws.subscribe(name) },
     async handleIn (_message, _state, ws) {
-      ws.subscribe('lobby')
       await subscribeAndCheck(ws)
       ws.server.websock.broadcast('lobby', 'public')
       return ws.stop('normal', [4403, 'not a member'])

@@ -141,10 +141,11 @@ for (const [name, [check, accepts]] of Object.entries(GUARDS)) {
 }
 
 const AFTER_SUBSCRIBING: Record<string, readonly [end: Check, delivers: boolean]> = {
+  'a plain return': [() => {}, true],
   'a stop with 4401': [(ws) => ws.stop('normal', REJECTED), false],
-  'a stop with 1000': [(ws) => ws.stop('normal'), true],
-  'ws.unsubscribe': [(ws) => { ws.unsubscribe('board') }, true],
-  revoke: [(ws) => ws.server.websock.revoke('board'), true]
+  'a stop with 1000': [(ws) => ws.stop('normal'), false],
+  'ws.unsubscribe': [(ws) => { ws.unsubscribe('board') }, false],
+  revoke: [(ws) => ws.server.websock.revoke('board'), false]
 }
 
 for (const [name, [end, delivers]] of Object.entries(AFTER_SUBSCRIBING)) {
