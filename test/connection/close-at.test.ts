@@ -7,8 +7,9 @@ import { drive } from '../../src/testing/index.ts'
 import { connect } from '../helpers/client.ts'
 import { connectManually, startManual, type ManualClient } from '../helpers/manual-link.ts'
 import { closeFrame, text, wire } from '../helpers/raw.ts'
-import { startRoute, startUntyped } from '../helpers/server.ts'
+import { startRoute, startUntyped, type Handler } from '../helpers/server.ts'
 import { gate, turns } from '../helpers/until.ts'
+import { procedure, start } from '../procedures/server.ts'
 import { exactTest } from '../pubsub/frozen-clock.ts'
 
 const MINUTE_MS = 60_000
@@ -260,3 +261,46 @@ for (const ms of [1_500, HOUR_MS]) {
     t.strictSame(await driven.closed, { code: 4000, reason: '' })
   })
 }
+
+for (const ms of [-HOUR_MS, 0]) {
+  void t.test(`closeAt with a time ${ms} ms from now discards the result of init`, async (t) => {
+    stopDate(t)
+    const states: unknown[] = []
+    const websocketHandler: Handler = {
+      init (_args, ws) {
+        ws.closeAt(Date.now() + ms, 4403, 'expired')
+        ws.send('private')
+        return ws.push('private', 'lock')
+      },
+      terminate (_reason, state) { states.push(state) }
+    }
+    const { url } = await startRoute(t, websocketHandler)
+    const client = await connect(t, url('/'))
+    t.strictSame([await client.closed, client.received], [{ code: 4403, reason: 'expired' }, []])
+    await using driven = await drive({ websocketHandler })
+    t.strictSame([(await driven.closed).code, driven.sent], [4403, []])
+    t.strictSame(states, ['lock', 'lock'])
+  })
+}
+
+void t.test('a result is discarded if the time has passed before its timer fires', async (t) => {
+  const jump = stopDate(t)
+  const { url } = await startRoute(t, {
+    async init (_args, ws) {
+      ws.closeAt(Date.now() + HOUR_MS, 4403)
+      await turns()
+      jump(HOUR_MS)
+      return ws.push('private')
+    }
+  })
+  const client = await connect(t, url('/'))
+  await t.rejects(client.next(), { message: /^closed 4403 / })
+})
+
+void t.test('closeAt with a past time in middleware rejects its mutation', async (t) => {
+  const save = procedure
+    .use((_input, { ws }) => ws.closeAt(Date.now() - HOUR_MS, 4403))
+    .mutation({ handler: () => t.fail('the handler has run') })
+  const { peer } = await start(t, { save })
+  await t.rejects(peer.ask('save'), { message: /^closed 4403 / })
+})

@@ -261,7 +261,11 @@ void t.test('closeAt accepts a distant time, a past time, or a cancellation', as
   const server = await startEndings(t, {
     handleIn (text, ws) {
       if (text === 'past') return ws.closeAt(0)
-      ws.closeAt(Date.now())
+      // With a stopped clock, so that this time is still ahead when `closeAt` reads it.
+      const now = Date.now()
+      const clock = t.capture(Date, 'now', () => now)
+      ws.closeAt(now + 1)
+      clock.restore()
       ws.closeAt({ never: undefined, null: null, far: Date.now() + 60 * DAY_MS }[text])
       // Later than the timers above would run, if they did.
       setTimeout(() => ws.send('still open'), 20)

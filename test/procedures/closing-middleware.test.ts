@@ -58,7 +58,11 @@ for (const concurrent of [false, true]) {
 
   void t.test(`${kind} is written if the token expires during its middleware`, async (t) => {
     const { peer, outcome } = await startWrite(t, async (_input, { ws }) => {
-      ws.closeAt(Date.now(), 3000)
+      // With a stopped clock, because a past time would reject the call.
+      const now = Date.now()
+      const clock = t.capture(Date, 'now', () => now)
+      ws.closeAt(now + 1, 3000)
+      clock.restore()
       await aborted(ws.signal)
     }, { concurrent })
     peer.call('write', 1)
