@@ -280,17 +280,18 @@ void t.test('an info and a revocation drop no queued message', async (t) => {
   t.strictSame(await handledAfter(t, ({ server }) => server.websock.revoke('board')), [1, 2])
 })
 
-void t.test('setState(undefined) keeps the state', async (t) => {
+void t.test('setState(undefined) clears the state', async (t) => {
   const { url } = await start(t, {
     init: (_args, ws) => ws.ok({ user: 'ann' }),
     procedures: {
       logOut: procedure.mutation({ handler: (_input, call: any) => call.setState(undefined) }),
-      whoami: procedure.query({ handler: (_input, { state }) => state.user })
+      whoami: procedure.query({ handler: (_input, { state }) => state?.user ?? 'nobody' })
     }
   })
   const client = await connect(t, url('/'))
   await client.ask({ $call: 'logOut', ref: 'a' })
-  t.strictSame(await client.askJson({ $call: 'whoami', ref: 'b' }), { $reply: 'b', result: 'ann' })
+  const reply = await client.askJson({ $call: 'whoami', ref: 'b' })
+  t.strictSame(reply, { $reply: 'b', result: 'nobody' })
 })
 
 // Checks of HTTP routes

@@ -27,7 +27,7 @@ export async function startEndings (
     return run() as never
   }
   const server = await startRoute(t, {
-    init: (_args, ws) => call('init', () => loose.init?.(ws)),
+    init: (_args, ws) => call('init', () => loose.init?.(ws as never)),
     handleIn: ({ data }, state, ws) =>
       call(`in ${String(data)}`, () => loose.handleIn?.(String(data), ws, state)),
     handleControl: (_frame, _state, ws) => call('control', () => loose.handleControl?.(ws)),

@@ -16,7 +16,7 @@ export async function startManual (
   const { app, logs } = await startRoute(t, {
     ...handler,
     init (args, ws) {
-      contexts.push(ws as Context)
+      contexts.push(ws as never)
       return handler.init?.(args, ws)
     },
     terminate (reason, state, ws) {

@@ -1,7 +1,9 @@
 /* How the state's type is inferred from `init`, and the limits of that inference. */
 import Fastify from 'fastify'
 import { Type, type Static, type TypeBoxTypeProvider } from '@fastify/type-provider-typebox'
-import type { NoStateFromInitAbove, Result, WebsocketContext } from '../../src/index.ts'
+import {
+  createProcedure, type NoStateFromInitAbove, type Result, type WebsocketContext
+} from '../../src/index.ts'
 import { same } from './expect.ts'
 
 const app = Fastify().withTypeProvider<TypeBoxTypeProvider>()
@@ -80,4 +82,33 @@ app.route({
       same<typeof ws, WebsocketContext<Message, unknown, { n: number }>>(true)
     }
   }
+})
+
+// An explicit undefined replaces the state, so the state's type must include it.
+app.get('/required', {
+  schema,
+  websocketHandler: {
+    init: (_a, ws) => ws.ok({ n: 1 }),
+    handleIn (m, s, ws) {
+      // @ts-expect-error
+      if (s.n === 1) return ws.ok(undefined)
+      // @ts-expect-error
+      if (s.n === 2) return ws.push(m, s.n > 0 ? s : undefined)
+      return s.n === 3 ? ws.ok() : ws.push(m)
+    }
+  }
+})
+app.get('/optional', {
+  schema,
+  websocketHandler: {
+    init: (_a, ws) => ws.ok<N | undefined>({ n: 1 }),
+    handleIn: (m, s, ws) => s?.n === 1 ? ws.ok(undefined) : ws.push(m, undefined)
+  }
+})
+createProcedure<{ State: N }>().mutation({
+  // @ts-expect-error
+  handler (_input, call) { call.setState(undefined) }
+})
+createProcedure<{ State: N | undefined }>().mutation({
+  handler (_input, call) { call.setState(undefined) }
 })
