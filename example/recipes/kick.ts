@@ -35,7 +35,7 @@ export const kick: FastifyPluginAsyncTypebox<KickOptions> = async (app, { bans }
         ws.subscribe('lobby')
         return ws.ok({ user })
       },
-      // The ban may not have reached this connection yet, and a closing one drops its infos.
+      // The ban may not have reached this connection yet, and a closing one gets no new infos.
       async guard (_message, { user }, ws) {
         if (await bans.has(user)) {
           return ws.stop('normal', BANNED)

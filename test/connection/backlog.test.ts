@@ -6,6 +6,7 @@ import { z } from 'zod'
 import { connectManually } from '../helpers/manual-link.ts'
 import { closeFrame, text } from '../helpers/raw.ts'
 import { startUntyped, type UntypedRoute } from '../helpers/server.ts'
+import { turns } from '../helpers/until.ts'
 import { procedure } from '../procedures/server.ts'
 import { exactTest as test, type FrozenClock } from '../pubsub/frozen-clock.ts'
 
@@ -57,6 +58,71 @@ test('a callback that ignores the abort has half of the timeout left', async (t,
     logged: ['backlog', 'the running callback'],
     unhandled: 1
   })
+})
+
+const NOTICES: Record<string, (ws: any) => unknown> = {
+  news: (ws) => ws.push('news'),
+  ban: (ws) => ws.stop('normal', 4403),
+  slow: () => work(2_000)
+}
+
+/** Posts infos while a first message is handled. The client then sends two more, and leaves. */
+async function leaveBehind (t: Test, clock: FrozenClock, ...infos: string[]) {
+  const handled: string[] = []
+  const { ws, send, leave, outcome } = await start(t, clock, {
+    handleInfo (info: string, _state: unknown, ws: any) {
+      handled.push(info)
+      return NOTICES[info]!(ws)
+    }
+  })
+  await send(1_000)
+  for (const info of infos) ws.post(info)
+  await turns()
+  await send(1, 1)
+  ws.post('ban')
+  await turns()
+  await leave()
+  return { handled, ...await outcome() }
+}
+
+test('only the infos ahead of a message are handled after a disconnect', async (t, clock) => {
+  t.strictSame(await leaveBehind(t, clock, 'news', 'slow', 'slow', 'slow'), {
+    handled: ['news', 'slow', 'slow', 'slow'],
+    events: ['1000: saved', '7001: saved', '7002: saved', '7002: abort', '7002: terminate'],
+    logged: [],
+    unhandled: 0
+  })
+})
+
+test('a queued ban stops the messages behind it', async (t, clock) => {
+  t.strictSame(await leaveBehind(t, clock, 'ban', 'news'), {
+    handled: ['ban'],
+    events: ['1000: saved', '1000: abort', '1000: terminate'],
+    logged: [],
+    unhandled: 2
+  })
+})
+
+test('nothing runs behind an info that the abort has stopped', async (t, clock) => {
+  const { ws, send, leave, outcome } = await start(t, clock, {
+    async handleInfo (_info: unknown, _state: unknown, ws: any) {
+      await aborted(ws)
+      ws.signal.throwIfAborted()
+    }
+  })
+  await send(1_000)
+  ws.post('check')
+  await turns()
+  await leave(1)
+  t.strictSame(await outcome(), {
+    events: ['1000: saved', '6000: abort', '6000: terminate'], logged: ['handleInfo'], unhandled: 1
+  })
+})
+
+test('infos do not extend the time of a backlog', async (t, clock) => {
+  const { events, logged, unhandled } = await leaveBehind(t, clock, ...Array(40).fill('slow'))
+  t.strictSame(events, ['1000: saved', '60000: abort', '60000: terminate'])
+  t.strictSame([logged, unhandled], [['backlog'], 2])
 })
 
 const LIMITS: Record<string, (ws: any) => unknown> = {

@@ -119,18 +119,19 @@ export class LifeModel {
     if (this.#hasPeerEnded) this.end('shutdown', 'close 1012')
   }
 
-  /** The peer closes. Queued frames are still handled, and after a bare FIN also answered. */
+  /** The peer closes. Frames and infos ahead of a message still run, and after a FIN can send. */
   peerEnd (reason: string, { frame, open = false }: { frame?: string, open?: boolean } = {}): void {
     if (this.ended) return
     this.#hasPeerEnded = true
     if (this.halfClosed) return this.#finishIfIdle()
-    this.#begin(reason, ({ kind }) => kind !== 'info')
+    const lastFrame = this.#waiting.map(({ kind }) => kind).lastIndexOf('frame')
+    this.#begin(reason, ({ kind }, index) => kind !== 'info' || index < lastFrame)
     if (frame !== undefined) this.wire.push(frame)
     this.#open = open
     if (this.running === undefined) this.#terminate()
   }
 
-  #begin (reason: string, isKept: (letter: MailboxItem) => boolean): void {
+  #begin (reason: string, isKept: (letter: MailboxItem, index: number) => boolean): void {
     if (!this.ended) this.#reason = reason
     this.ended = true
     this.#waiting = this.#waiting.filter(isKept)

@@ -25,7 +25,7 @@ class Trace {
 
   /** The body of each callback. */
   call (kind: string, id: string, state: unknown, ws: any): any {
-    if (kind === 'info' && isClosing(ws)) this.log.push('called after the end')
+    if (kind === 'info' && ws.signal.aborted) this.log.push('called after the abort')
     if (id === 'tick' || id.startsWith('barrier')) return
     this.log.push(`${kind} ${id}, state ${state ?? ''}`)
     const { async, infos, outcome } = this.scripts.get(id) ?? INFO
