@@ -86,7 +86,7 @@ const INITS: Record<string, readonly [check: Check, accepts: boolean]> = {
   'returns a state without ws.ok': [() => ({ user: 'ann' }), false],
   'returns true': [() => true, false],
   'returns ws.push': [(ws) => ws.push({ error: 'unauthorized' }), true],
-  'does not return its ws.stop': [(ws) => { ws.stop('normal', REJECTED) }, true],
+  'does not return its ws.stop': [(ws) => { ws.stop('normal', REJECTED) }, false],
   'returns after the client has left': [untilClosing, true],
   'catches the error of ws.ask': [(ws) => ws.ask({ event: 'token' }).catch(() => {}), true],
   'throws after the client has left': [(ws) => untilClosing(ws).then(fail), false],
@@ -111,7 +111,7 @@ const GUARDS: Record<string, readonly [check: Check, accepts: boolean]> = {
   'returns ws.stop': [(ws) => ws.stop('normal', REJECTED), false],
   'returns ws.push': [(ws) => ws.push({ error: 'forbidden' }), false],
   'calls ws.send': [(ws) => { ws.send({ error: 'forbidden' }) }, true],
-  'does not return its ws.stop': [(ws) => { ws.stop('normal', REJECTED) }, true]
+  'does not return its ws.stop': [(ws) => { ws.stop('normal', REJECTED) }, false]
 }
 
 for (const [name, [check, accepts]] of Object.entries(GUARDS)) {
@@ -122,10 +122,11 @@ for (const [name, [check, accepts]] of Object.entries(GUARDS)) {
 }
 
 const AFTER_SUBSCRIBING: Record<string, readonly [end: Check, delivers: boolean]> = {
+  'a plain return': [() => {}, true],
   'a stop with 4401': [(ws) => ws.stop('normal', REJECTED), false],
-  'a stop with 1000': [(ws) => ws.stop('normal'), true],
-  'ws.unsubscribe': [(ws) => { ws.unsubscribe('board') }, true],
-  revoke: [(ws) => ws.server.websock.revoke('board'), true]
+  'a stop with 1000': [(ws) => ws.stop('normal'), false],
+  'ws.unsubscribe': [(ws) => { ws.unsubscribe('board') }, false],
+  revoke: [(ws) => ws.server.websock.revoke('board'), false]
 }
 
 for (const [name, [end, delivers]] of Object.entries(AFTER_SUBSCRIBING)) {
@@ -260,17 +261,18 @@ void t.test('an info and a revocation drop no queued message', async (t) => {
   t.strictSame(await handledAfter(t, ({ server }) => server.websock.revoke('board')), [1, 2])
 })
 
-void t.test('setState(undefined) keeps the state', async (t) => {
+void t.test('setState(undefined) clears the state', async (t) => {
   const { url } = await start(t, {
     init: (_args, ws) => ws.ok({ user: 'ann' }),
     procedures: {
       logOut: procedure.mutation({ handler: (_input, call: any) => call.setState(undefined) }),
-      whoami: procedure.query({ handler: (_input, { state }) => state.user })
+      whoami: procedure.query({ handler: (_input, { state }) => state?.user ?? 'nobody' })
     }
   })
   const client = await connect(t, url('/'))
   await client.ask({ $call: 'logOut', ref: 'a' })
-  t.strictSame(await client.askJson({ $call: 'whoami', ref: 'b' }), { $reply: 'b', result: 'ann' })
+  const reply = await client.askJson({ $call: 'whoami', ref: 'b' })
+  t.strictSame(reply, { $reply: 'b', result: 'nobody' })
 })
 
 // Checks of HTTP routes
