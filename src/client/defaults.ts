@@ -1,4 +1,4 @@
-// The defaults of the options that `types.ts` documents.
+// The defaults of the options that the public types document.
 
 export const DEFAULT_CONNECT_TIMEOUT_MS = 10_000
 export const DEFAULT_FIRST_WAIT_MS = 500
@@ -17,3 +17,8 @@ export const DEFAULT_MESSAGES_PER_SECOND = 50
 /** `timeoutMs` of a request without and with `retry`. */
 export const DEFAULT_TIMEOUT_MS = 10_000
 export const DEFAULT_RETRY_TIMEOUT_MS = 60_000
+
+/** `window` of `readStream`. */
+export const DEFAULT_WINDOW = 128
+/** `throttleMs` of `refetchOn`. */
+export const DEFAULT_THROTTLE_MS = 200

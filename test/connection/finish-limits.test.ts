@@ -20,24 +20,37 @@ test('a busy client gets the close frame after half of the time', async (t, cloc
   t.strictSame(route.events, [...'abcd', 'terminate shutdown'])
 })
 
-for (const [title, token, handled] of [
-  ['a client that resends gets its queue back after half of the time', TOKEN, [...'abc']],
-  ['a client with onOpen gets all its replies', ON_OPEN_TOKEN, [...'abcd']]
-] as const) {
-  test(title, async (t, clock) => {
-    const route = await new Recorder().start(t, {}, { handleIn: () => pause(1000) }, `/?${token}`)
-    await route.send(...'abcd')
-    void route.drain()
-    await pass(clock, 4000)
-    await route.untilCloseFrame()
-    t.strictSame(route.wire.slice(1), [
-      ...handled.map((message) => `text got ${message}`),
-      receipt(token, { done: handled.length, begun: handled.length }),
-      'close 1012'
-    ])
-    t.strictSame(route.events, [...handled, 'terminate shutdown'])
-  })
-}
+test('a client that resends gets its queue back after half of the time', async (t, clock) => {
+  const route = await new Recorder().start(t, {}, { handleIn: () => pause(1000) }, `/?${TOKEN}`)
+  await route.send(...'abcd')
+  void route.drain()
+  await pass(clock, 4000)
+  await route.untilCloseFrame()
+  t.strictSame(route.wire.slice(1), [
+    'text got a', 'text got b', 'text got c', receipt(TOKEN, { done: 3, begun: 3 }), 'close 1012'
+  ])
+  t.strictSame(route.events, [...'abc', 'terminate shutdown'])
+})
+
+test('a client with onOpen gets all its replies', async (t, clock) => {
+  const handler = { handleIn: () => pause(1000) }
+  const route = await new Recorder().start(t, {}, handler, `/?${ON_OPEN_TOKEN}`)
+  await route.send(...'abcd')
+  void route.drain()
+  await pass(clock, 4000)
+  await route.confirmPause()
+  await route.untilCloseFrame()
+  t.strictSame(route.wire.slice(1), [
+    'text got a',
+    'text got b',
+    receipt(ON_OPEN_TOKEN, { done: 2, pause: true }),
+    'text got c',
+    'text got d',
+    receipt(ON_OPEN_TOKEN, { done: 4, begun: 4 }),
+    'close 1012'
+  ])
+  t.strictSame(route.events, [...'abcd', 'terminate shutdown'])
+})
 
 test('counts what is left at the time limit, also if it was not read', async (t, clock) => {
   const options = { maxMailboxLength: 2 }
@@ -252,17 +265,17 @@ test('endless infos do not keep out the final receipt', async (t, clock) => {
   t.strictSame(route.events, ['terminate shutdown'])
 })
 
-test('the final receipt hands back what is unread behind a full mailbox', async (t, clock) => {
+test('a client with onOpen loses nothing that is unread behind a full mailbox', async (t, clock) => {
   const route = await new Recorder().start(t, { maxMailboxLength: 1 }, {}, `/?${ON_OPEN_TOKEN}`)
   await route.send('slow', 'a')
   void route.drain()
   route.write('b')
   await pass(clock, 3000)
+  await route.confirmPause()
   route.release()
   await route.untilCloseFrame()
-  t.strictSame(route.wire.slice(1), [
-    'text got slow', 'text got a', receipt(ON_OPEN_TOKEN, { done: 2, begun: 2 }), 'close 1012'
-  ])
+  t.strictSame(route.events, ['slow', 'a', 'b', 'terminate shutdown'])
+  t.equal(route.wire.at(-2), receipt(ON_OPEN_TOKEN, { done: 3, begun: 3 }))
 })
 
 test('warns when drain.timeoutMs destroys a socket with unread bytes', async (t, clock) => {

@@ -110,6 +110,8 @@ for (const [kind, token, handled] of [
     await turns()
     await route.send('in transit')
     route.release()
+    const pauses = token === ON_OPEN_TOKEN
+    if (pauses) await route.confirmPause()
     await route.untilCloseFrame()
     await route.send('crossing')
     await route.sendClose()
@@ -117,6 +119,7 @@ for (const [kind, token, handled] of [
     t.strictSame(route.wire, [
       receipt(token, { done: 0 }),
       ...handled.map((message) => `text got ${message}`),
+      ...pauses ? [receipt(token, { done: handled.length, pause: true })] : [],
       receipt(token, { done: handled.length, begun: handled.length }),
       'close 1012'
     ])
@@ -167,7 +170,7 @@ void t.test('a compressed request and the close frame pass an empty bucket', asy
   })
   await client.next()
   await client.ask('a')
-  t.equal(await client.ask(TOKEN), `${TOKEN}{"done":1}`)
+  t.equal(await client.ask(TOKEN), `${TOKEN}{"done":1,"read":2}`)
   await route.drain()
   t.strictSame(route.events.slice(1), ['a', 'terminate shutdown'])
 })
@@ -187,7 +190,7 @@ for (const [why, options] of Object.entries({
     t.strictSame(route.wire, [
       receipt(TOKEN, { done: 0 }),
       'text got a',
-      receipt(TOKEN, { done: 1 }),
+      receipt(TOKEN, { done: 1, read: 2 }),
       receipt(TOKEN, { done: 1, begun: 1 }),
       'close 1012'
     ])

@@ -82,6 +82,12 @@ export class Recorder {
     await until(() => this.stats?.bytesReceived !== before)
   }
 
+  /** Waits until the server asks a client with `ON_OPEN_TOKEN` to pause, and confirms that. */
+  async confirmPause (): Promise<void> {
+    await until(() => this.wire.some((frame) => frame.includes('"pause"')))
+    this.write(`${ON_OPEN_TOKEN}.`)
+  }
+
   drain (): Promise<number> { return this.server.app.websock.drain() }
 
   untilCloseFrame (): Promise<void> {

@@ -55,6 +55,13 @@ for (const code of [1000, 1008, 4403]) {
   })
 }
 
+test('an invalid message keeps its reason if the client then gives up', async (t) => {
+  const { sender } = await start(t, {}, { giveUp: { attempts: 1 } })
+  sender.send({ n: 1, text: INVALID }, 2)
+
+  t.has(await sender.finish(), { dropped: [2], lost: [[1, 'invalid']] })
+})
+
 test('drops what has come back if shouldReconnect declines', async (t) => {
   const { sender } = await start(t, { script: { 1: crash } }, { shouldReconnect: () => false })
   sender.send(1, 2, 3)

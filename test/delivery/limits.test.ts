@@ -1,9 +1,11 @@
 // When the client asks for receipts, what it keeps until then, and when it gives up on a link.
+import { joinRoom } from '../../src/client/index.ts'
 import { replace } from '../client/simulation.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 import { test } from '../pubsub/frozen-clock.ts'
 import { range, start, type Sender } from './sender.ts'
+import { crash } from './site.ts'
 
 /** What the client counts for an unconfirmed message, besides its payload. */
 const OVERHEAD_BYTES = 64
@@ -78,6 +80,42 @@ test('refuses messages while more than maxBufferedBytes is unconfirmed', async (
   t.strictSame(site.warnings, [])
 })
 
+test('keeps track of a resend that fills that limit before the first receipt', async (t) => {
+  const { sender } = await start(t, { script: { 1: crash, 2: crash } }, {
+    maxBufferedBytes: 3 * (100 + OVERHEAD_BYTES)
+  })
+  sender.send(1, ...range(2, 4).map((n) => sized(n, 101)))
+
+  t.strictSame(await sender.finish(), {
+    runs: [[1], [2], [3, 4]],
+    dropped: [],
+    lost: [[1, 'failed'], [2, 'failed']],
+    ends: ['1011', '1011']
+  })
+})
+
+test('a join does not wait for earlier messages that were within the rate limit', async (t) => {
+  const rateLimit = { messages: 100, intervalMs: 60_000 }
+  const { sender } = await start(t, { options: { rateLimit } })
+  await turns()
+  sender.send(...range(1, 70))
+  joinRoom(sender.api.missing, undefined, { onError () {} })
+
+  t.strictSame(sender.send(71), ['sent'])
+})
+
+test('a policy that evicts also limits the messages that have come back', async (t) => {
+  const { sender } = await start(t, { script: { 1: crash } }, {
+    queue: { maxMessages: 2, policy: 'drop-oldest' }
+  })
+  sender.client.subscribe(({ status }) => { if (status === 'waiting') sender.send(5) })
+  sender.send(1, 2, 3, 4)
+
+  t.strictSame(await sender.finish(), {
+    runs: [[1], [4, 5]], dropped: [2, 3], lost: [[1, 'failed']], ends: ['1011']
+  })
+})
+
 test('a fast sender gets its receipts before it reaches that limit', async (t) => {
   const { site, sender } = await start(t, {}, { maxBufferedBytes: 100_000 })
   const results = new Set<string>()
@@ -115,6 +153,20 @@ test('adds the time that unconfirmed bytes need at 160 kbit/s', async (t, clock)
   t.strictSame(sender.ends, [])
   await clock.advance(1000)
   t.strictSame(sender.ends, ['1006 no answer'])
+})
+
+test('adds no time for bytes that have arrived, and wait for a callback', async (t, clock) => {
+  const save = gate()
+  const { site, sender } = await start(t, { script: { 1: () => save.opened } })
+  sender.send(1, sized(2, 600_000))
+  await site.untilReceived(2)
+  const receipt = sender.nextFrame()
+  await clock.runUntilSettled(receipt)
+  sender.socket.pause()
+
+  await clock.advance(30_000)
+  t.strictSame(sender.ends, ['1006 no answer'])
+  save.open()
 })
 
 test('pings a silent route every 10 s, although its callback is busy', async (t, clock) => {

@@ -66,6 +66,16 @@ for (const [name, { onOpen, second }] of Object.entries(DIFFERENT_STARTS)) {
   })
 }
 
+test('nothing is resent if a later message restores the state of onOpen', async (t) => {
+  const { sender } = await startWith(t, (sender) => sender.send(100))
+  sender.send(101, 1, 2, 100)
+  await until(() => sender.dropped.length === 2)
+
+  t.strictSame(await sender.finish(), {
+    runs: [[100, 101, 1], [100]], dropped: [2, 100], lost: FAILED, ends: ['1011']
+  })
+})
+
 test('a call with retry is resent however the connection starts', async (t) => {
   const { site, sender } = await startWith(t, (sender, index) => sender.send(100 + index))
   sender.send(1)

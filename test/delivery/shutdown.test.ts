@@ -28,7 +28,7 @@ async function deployWithBacklog (t: Teardown, hasOnOpen: boolean, spec: SiteSpe
   await turns()
   sender.send(3)
   await untilReceived(3)
-  return { site, sender, save, untilReceived }
+  return { site, sender, save }
 }
 
 test('a shutdown finishes the queue, and hands back what arrives later', async (t) => {
@@ -52,17 +52,50 @@ test('after half of terminateTimeoutMs, it hands back the queue too', async (t, 
   t.equal(await site.countUnhandled(), 0)
 })
 
-test('with onOpen, it handles all that arrives in the first half', async (t, clock) => {
-  const { site, sender, save, untilReceived } = await deployWithBacklog(t, true)
+test('with onOpen, it makes the client pause after half of the time', async (t, clock) => {
+  const { sender, save } = await deployWithBacklog(t, true)
+  let isPaused = false
+  sender.socket.on('message', (data) => { isPaused ||= String(data).includes('"pause":true') })
   await passHalfTime(clock)
-  sender.send(4)
-  await untilReceived(4)
+  await until(() => isPaused)
+  t.strictSame(sender.send(4), ['queued'])
   save.open()
 
   t.strictSame(await sender.finish(), {
     runs: [[LOGIN, 1, 2, 3], [LOGIN, 4]], dropped: [], lost: [], ends: ['1012']
   })
-  t.equal(await site.countUnhandled(), 0)
+})
+
+test('with onOpen, it handles a message that was sent before the client knew', async (t) => {
+  const site = await Site.start(t, {})
+  let logins = 0
+  const sender: Sender = new Sender(t, site, { onOpen: () => sender.send(LOGIN + logins++) })
+  await site.untilReceived(1)
+  sender.socket.pause()
+  await site.deploy()
+  await turns()
+  t.strictSame(sender.send(1), ['sent'])
+  sender.socket.resume()
+  await until(() => site.runs[1]?.length === 1)
+
+  t.strictSame(await sender.finish(), {
+    runs: [[LOGIN, 1], [LOGIN + 1]], dropped: [], lost: [], ends: ['1012']
+  })
+})
+
+test('it waits half of the time for a client that does not confirm the pause', async (t, clock) => {
+  const site = await Site.start(t, {})
+  const sender: Sender = new Sender(t, site, { onOpen: () => sender.send(LOGIN) })
+  await site.untilReceived(1)
+  sender.socket.pause()
+  await site.deploy()
+  await turns()
+  const { signal } = site.connections[0]!
+  t.equal(signal.aborted, false)
+  await passHalfTime(clock)
+
+  t.equal(signal.aborted, true)
+  sender.socket.resume()
 })
 
 test("with shutdownMessages: 'drop', it hands back all but the running message", async (t) => {

@@ -27,7 +27,12 @@ for (const [name, Socket] of Object.entries({ WebSocket, 'long polling': Polling
           schema: { querystring },
           websocketHandler: { init: ({ query, request }) => { seen.push(request.url, query) } }
         })
-      }, { level: 'trace', websock: { longPolling: true } })
+      }, {
+        level: 'trace',
+        websock: { longPolling: true },
+        // `fetch` may open a connection on which it sends nothing, for which `close` would wait.
+        fastify: { forceCloseConnections: true }
+      })
       const sender = new Sender(t, { url: url(path), runs: [] }, { WebSocket: Socket })
       await sender.untilOpen()
       await sender.finish()

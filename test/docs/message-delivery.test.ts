@@ -74,9 +74,9 @@ void t.test('a request gets two receipts, and a goodbye the final one', async (t
   await client.next()
 
   client.socket.send('first')
-  t.equal(await client.ask(TOKEN), `${TOKEN}{"done":0}`)
+  t.equal(await client.ask(TOKEN), `${TOKEN}{"done":0,"read":2}`)
   handler.open()
-  t.equal(await client.next(), `${TOKEN}{"done":1}`)
+  t.equal(await client.next(), `${TOKEN}{"done":1,"read":2}`)
 
   client.socket.send('third')
   t.equal(await client.ask(`${TOKEN} 4000 `), `${TOKEN}{"done":3,"begun":3}`)

@@ -1,12 +1,11 @@
 import type { WireAck } from '../../wire/procedure.ts'
 import type { StreamOptions, StreamReference } from './api-types.ts'
 import { requireTarget, sendCall, type Target } from './call.ts'
+import { DEFAULT_WINDOW } from '../defaults.ts'
 import type { Fields, Receiver } from '../internals.ts'
 import { addKeys, removeKeys } from './receiver-index.ts'
 import { createRef } from '../ref.ts'
 import { abortReason } from '../sending/requests.ts'
-
-const DEFAULT_WINDOW = 128
 
 /**
  * While the server waits for a slow loop, the loop reports its progress this often. It could take

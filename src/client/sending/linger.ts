@@ -1,18 +1,12 @@
-import type * as closeCodes from '../../wire/close-codes.ts'
 import { byteLength } from '../codecs.ts'
 import type { Socket } from '../connection/reconnector.ts'
 import { startTimer } from '../environment.ts'
 import type { ConnectionEnd } from '../types.ts'
 import type { Ledger } from './ledger.ts'
+import { FIRST_FRAME_MS, LINGER_MS, MAX_REASON_BYTES } from './limits.ts'
 
-/** How long a closed client waits for the final receipt. */
-const LINGER_MS = 30_000
-/** How long it waits for the first frame, which a foreign server may never send. */
-const FIRST_FRAME_MS = 1000
 /** The close codes that every WebSocket class accepts. */
 const VALID_CODE = /^(1000|[34]\d{3})$/
-// A copy, checked by its type. An import would bundle the table of close codes.
-const MAX_REASON_BYTES: typeof closeCodes.MAX_REASON_BYTES = 123
 
 /** False if a socket may throw for this close, which it must do during the call of `close`. */
 export function canLinger ({ code, reason }: ConnectionEnd): boolean {
@@ -29,7 +23,6 @@ export function linger (socket: Socket, ledger: Ledger, end: ConnectionEnd): voi
   const finish = (cause = end): void => {
     clearTimeout(timer)
     socket.onmessage = socket.onclose = () => {}
-    if (!ledger.hasReceipts) ledger.forget()
     for (const [message, reason] of ledger.end(cause)) {
       // Closing has rejected the requests.
       if (message.expectsResponse) continue
@@ -38,7 +31,7 @@ export function linger (socket: Socket, ledger: Ledger, end: ConnectionEnd): voi
     }
     socket.close(end.code, end.reason)
   }
-  let timer = startTimer(finish, FIRST_FRAME_MS)
+  let timer = startTimer(finish, ledger.expectsReceipts ? LINGER_MS : FIRST_FRAME_MS)
   const sayGoodbye = (): void => {
     clearTimeout(timer)
     timer = startTimer(finish, LINGER_MS)
