@@ -265,7 +265,7 @@ test('endless infos do not keep out the final receipt', async (t, clock) => {
   t.strictSame(route.events, ['terminate shutdown'])
 })
 
-test('a client with onOpen loses nothing that is unread behind a full mailbox', async (t, clock) => {
+test('with onOpen, it handles what is unread behind a full mailbox', async (t, clock) => {
   const route = await new Recorder().start(t, { maxMailboxLength: 1 }, {}, `/?${ON_OPEN_TOKEN}`)
   await route.send('slow', 'a')
   void route.drain()
