@@ -40,6 +40,15 @@ export function precedeRouteHooks (
   if (Array.isArray(hooks?.onRoute)) hooks.onRoute.unshift(hook)
 }
 
+/** Adds a hook ahead of the onReady hooks of all contexts. Those of the root run first. */
+export function precedeReadyHooks (instance: FastifyInstance, hook: () => Promise<void>): void {
+  const parent = Object.getPrototypeOf(instance) as FastifyInstance
+  if (readSymbol(parent, 'fastify.hooks') !== undefined) return precedeReadyHooks(parent, hook)
+  const hooks = readSymbol(instance, 'fastify.hooks') as { onReady?: unknown } | undefined
+  if (Array.isArray(hooks?.onReady)) hooks.onReady.unshift(hook)
+  else instance.addHook('onReady', hook)
+}
+
 /** Applies `forceCloseConnections` again, to the connections that followed Fastify's own pass. */
 export function closeLateConnections (instance: FastifyInstance): void {
   // An HTTP/2 server lacks `closeAllConnections`, and Fastify gives it this method instead.
