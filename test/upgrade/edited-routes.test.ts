@@ -99,13 +99,22 @@ void t.test('the onSend hook of a copy runs before the 101', async (t) => {
   t.equal(await ask(t, url('/'), 'hello'), 'hello')
 })
 
-void t.test('a copy uses its own handler and websocketHandler', async (t) => {
+void t.test('a copy uses its own websocketHandler, inside its own wrapper', async (t) => {
   const original = { websocketHandler: {}, handler: undefined }
-  const { app, url } = await start(t, original, (route, app) => {
-    app.route({ ...route, url: '/copy', handler: async () => 'copy', websocketHandler: echo })
+  const { url } = await start(t, original, (route, app) => {
+    app.route({
+      ...route,
+      url: '/copy',
+      websocketHandler: echo,
+      async handler (request: any, reply: any) {
+        await check(request)
+        return route.handler.call(this, request, reply)
+      }
+    })
   })
-  t.equal((await app.inject('/copy')).body, 'copy')
-  t.equal(await ask(t, url('/copy'), 'hello'), 'hello')
+  t.equal((await refused(url('/copy'))).status, 401)
+  const member = await connect(t, url('/copy'), MEMBER)
+  t.equal(await member.ask('hello'), 'hello')
 })
 
 void t.test('a copy keeps the wrappers that the route had when it was copied', async (t) => {

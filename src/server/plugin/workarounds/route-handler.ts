@@ -4,8 +4,6 @@ import type { FastifyReply, FastifyRequest, RouteHandlerMethod, RouteOptions } f
 // need not be the one that the app has registered.
 /** In a route's options: the result of `buildHandler`, without the wrappers of other plugins. */
 export const kHandler: unique symbol = Symbol.for('fastify-websock.handler')
-/** In the copy of a route's options: the `handler` that the route had when it was copied. */
-export const kCopied: unique symbol = Symbol.for('fastify-websock.copied')
 /** In a route's `config`: its `Serve` function. */
 export const kServe: unique symbol = Symbol.for('fastify-websock.serve')
 
@@ -36,20 +34,6 @@ export function ensureHandler (route: RouteOptions): void {
   if (kHandler in route) return
   route.handler = buildHandler(route.handler)
   Reflect.set(route, kHandler, route.handler)
-}
-
-/** Makes a spread of the route record its `handler`. Call it before any other onRoute hook. */
-export function markCopies (route: RouteOptions): void {
-  if (route.websocketHandler === undefined) return
-  Object.defineProperty(route, kCopied, {
-    enumerable: true, configurable: true, get: () => route.handler
-  })
-}
-
-/** False for a copy of a route that still has our handler, inside the wrappers of the original. */
-export function needsHandler (route: object, given: unknown): boolean {
-  const copied: unknown = Reflect.get(route, kCopied)
-  return !(kHandler in route) || (copied !== undefined && copied !== given)
 }
 
 export function hasWrapper (route: RouteOptions): boolean {
