@@ -6,7 +6,7 @@ import { turns } from '../helpers/until.ts'
 import { procedure, start, statusError } from '../procedures/server.ts'
 
 const history = topic('history', { keep: { messages: 10, ms: 60_000 } })
-const schema = { websocket: { receive: typed(), send: typed() } }
+const schema = { websocket: { receive: typed(), send: typed(), answer: typed() } }
 
 /** Connects and sends one message. Resolves with what the client has received when it closes. */
 async function outcomeOf (t: Test, websocketHandler: UntypedRoute['websocketHandler']) {
@@ -71,6 +71,14 @@ const DEPARTURES: Record<string, [received: string[], leave: (ws: any) => unknow
   'ws.unsubscribe': [['public'], (ws) => ws.unsubscribe('room')],
   revoke: [['public'], (ws) => ws.server.websock.revoke('room')],
   endJoins: [['private', 'public'], (ws) => ws.server.websock.endJoins('room')],
+  'endJoins and a broadcast': [['private', 'public'], async ({ server: { websock } }) => {
+    await websock.endJoins('room')
+    websock.broadcast('room', 'too late')
+  }],
+  'endJoins and revoke': [['public'], async ({ server: { websock } }) => {
+    await websock.endJoins('room')
+    await websock.revoke('room')
+  }],
   'a new subscription': [['private', 'public'], (ws) => {
     ws.unsubscribe('room')
     ws.subscribe('room')
@@ -92,6 +100,61 @@ for (const [name, [received, leave]] of Object.entries(DEPARTURES)) {
     t.strictSame(outcome, { code: 1000, received })
   })
 }
+
+for (const [name, [received, leave]] of Object.entries(DEPARTURES)) {
+  void t.test(`after ${name}, infos and presence come from: ${received.join(', ')}`, async (t) => {
+    const outcome = await outcomeOf(t, {
+      async init (_args, ws) {
+        for (const name of ['room', 'lobby']) ws.subscribe(name)
+        await turns()
+        for (const [name, text] of [['room', 'private'], ['lobby', 'public']] as const) {
+          ws.server.websock.publish(name, text)
+          ws.server.websock.track(name, text, {})
+        }
+        await turns()
+        // Unlike the others, this info has yet to be moved to the mailbox's queue.
+        ws.server.websock.publish('room', 'private')
+        await leave(ws)
+        ws.post('end')
+      },
+      handleInfo: (info: unknown, _state: unknown, ws: any) =>
+        info === 'end' ? ws.stop() : ws.push(info),
+      handlePresence: ({ joins }, _state, ws) => ws.push(joins.map(({ key }) => key))
+    })
+    const expected = received.flatMap((text) => Array(text === 'private' ? 3 : 2).fill(text))
+    t.strictSame(outcome.received.sort(), expected)
+  })
+}
+
+void t.test('endJoins during a callback ends the subscription with its result', async (t) => {
+  const outcome = await outcomeOf(t, {
+    async init (_args, ws) {
+      ws.subscribe('room')
+      await ws.server.websock.endJoins('room')
+      ws.server.websock.publish('room', 'too late')
+      ws.post('first')
+    },
+    handleInfo (info: unknown, _state: unknown, ws: any) {
+      ws.server.websock.broadcast('room', 'too late')
+      return ws.stop('normal', 1000, info)
+    }
+  })
+  t.strictSame(outcome, { code: 1000, received: ['first'] })
+})
+
+void t.test('ref.close drops the infos of a held topic, and no others', async (t) => {
+  const outcome = await outcomeOf(t, {
+    async init (_args, ws) {
+      ws.subscribe('room')
+      await turns()
+      ws.server.websock.publish('room', 'private')
+      ws.post('goodbye')
+      ws.ref.close(4403)
+    },
+    handleInfo: (info: unknown, _state: unknown, ws: any) => ws.push(info)
+  })
+  t.strictSame(outcome, { code: 4403, received: ['goodbye'] })
+})
 
 void t.test('a call that unsubscribes and fails drops the held broadcasts', async (t) => {
   const enter = procedure.mutation({
@@ -129,6 +192,23 @@ void t.test('a synchronous callback delivers its own broadcast with any code', a
   })
   t.strictSame(outcome, { code: 4000, received: ['game over'] })
 })
+
+for (const ending of ['stop', 'unsubscribe']) {
+  void t.test(`a synchronous callback that appends keeps its broadcast: ${ending}`, async (t) => {
+    const outcome = await outcomeOf(t, {
+      handleIn (_message, _state, ws) {
+        ws.subscribe('game')
+        void ws.append(history, { text: 'result' })
+        ws.server.websock.broadcast('game', 'game over')
+        if (ending === 'stop') return ws.stop()
+        ws.unsubscribe('game')
+        ws.post('end')
+      },
+      handleInfo: (_info: unknown, _state: unknown, ws: any) => ws.stop()
+    })
+    t.strictSame(outcome, { code: 1000, received: ['game over'] })
+  })
+}
 
 void t.test('a synchronous callback after an async guard does so too', async (t) => {
   const outcome = await outcomeOf(t, {
@@ -192,4 +272,40 @@ void t.test('a stop keeps its code although the held broadcasts have overflowed'
   const client = await connectAndSend(t, url('/'), {})
   t.equal((await client.closed).code, 4403)
   t.strictSame(client.received, [])
+})
+
+const AFTER_KICK: Record<string, (ws: any) => unknown> = {
+  'the result': (ws) => ws.push('secret'),
+  'ws.send': (ws) => { ws.send('secret') },
+  'ws.ask': (ws) => { void ws.ask({ event: 'secret' }) }
+}
+
+for (const [name, send] of Object.entries(AFTER_KICK)) {
+  for (const isAsync of [false, true]) {
+    void t.test(`${name} is discarded after ref.close (async: ${isAsync})`, async (t) => {
+      function check (ws: any): unknown {
+        ws.send('goodbye')
+        ws.ref.close(4403)
+        return send(ws)
+      }
+      const outcome = await outcomeOf(t, {
+        init: (_args, ws): any => isAsync ? turns().then(() => check(ws)) : check(ws)
+      })
+      t.strictSame(outcome, { code: 4403, received: ['goodbye'] })
+    })
+  }
+}
+
+void t.test('a guard sends a ws.push that it does not return, and keeps the state', async (t) => {
+  const outcome = await outcomeOf(t, {
+    init: (_args, ws) => ws.ok('guest'),
+    guard (_message, _state, ws) {
+      ws.push('forbidden')
+      ws.post('end')
+      return ws.ok('admin')
+    },
+    handleIn: (_message, _state, ws) => ws.push('secret'),
+    handleInfo: (_info: unknown, state: unknown, ws: any) => ws.stop('normal', 1000, state)
+  })
+  t.strictSame(outcome, { code: 1000, received: ['forbidden', 'guest'] })
 })

@@ -52,6 +52,11 @@ const untilClosing = ({ server }: any) => until(() => {
   return opening + open === 0
 })
 
+async function kickAfterLeaving (ws: any): Promise<void> {
+  await untilClosing(ws)
+  ws.ref.close(...REJECTED)
+}
+
 // Hooks
 
 const startWithHook = (t: Test, preHandler: Hook) =>
@@ -90,6 +95,8 @@ const INITS: Record<string, readonly [check: Check, accepts: boolean]> = {
   'returns after the client has left': [untilClosing, true],
   'catches the error of ws.ask': [(ws) => ws.ask({ event: 'token' }).catch(() => {}), true],
   'throws after the client has left': [(ws) => untilClosing(ws).then(fail), false],
+  'calls ws.ref.close': [(ws) => { ws.ref.close(...REJECTED) }, false],
+  'calls ws.ref.close after the client has left': [kickAfterLeaving, false],
   'returns ws.stop because the client has left': [
     (ws) => untilClosing(ws).then(() => ws.stop('normal', REJECTED)), false
   ]
@@ -110,6 +117,9 @@ const GUARDS: Record<string, readonly [check: Check, accepts: boolean]> = {
   throws: [fail, false],
   'returns ws.stop': [(ws) => ws.stop('normal', REJECTED), false],
   'returns ws.push': [(ws) => ws.push({ error: 'forbidden' }), false],
+  'does not return its ws.push': [(ws) => { ws.push({ error: 'forbidden' }) }, false],
+  'calls ws.ref.close': [(ws) => { ws.ref.close(...REJECTED) }, false],
+  'calls ws.ref.close after the client has left': [kickAfterLeaving, false],
   'calls ws.send': [(ws) => { ws.send({ error: 'forbidden' }) }, true],
   'does not return its ws.stop': [(ws) => { ws.stop('normal', REJECTED) }, false]
 }
@@ -172,7 +182,25 @@ void t.test('a middleware rejects by throwing', async (t) => {
   t.strictSame(saved, [])
 })
 
-void t.test('a middleware that returns after ref.close accepts the call', async (t) => {
+const CLOSES: Record<string, Check> = {
+  'ws.stop': (ws) => { ws.stop('normal', REJECTED) },
+  'ws.close': (ws) => { ws.close(...REJECTED) },
+  'ws.ref.close': (ws) => { ws.ref.close(...REJECTED) },
+  'ws.ref.close after the client has left': kickAfterLeaving
+}
+
+for (const [name, close] of Object.entries(CLOSES)) {
+  void t.test(`a middleware rejects with ${name}`, async (t) => {
+    const { save, saved } = protect(({ ws }) => close(ws))
+    const { url, untilEnded } = await start(t, { procedures: { save } })
+    const client = await connectAndSend(t, url('/'), { $call: 'save', input: 1, ref: 'a' })
+    client.close()
+    await untilEnded()
+    t.strictSame(saved, [])
+  })
+}
+
+void t.test('a kick through a stored ref does not stop a call that has started', async (t) => {
   const { save, saved } = protect(({ state }) => state.ref.close(...REJECTED))
   const { url, untilEnded } = await start(t, {
     init: (_args, ws) => ws.ok({ ref: ws.ref }), procedures: { save }
@@ -248,11 +276,11 @@ async function handledAfter (t: Test, kick: (ws: any, leave: () => Promise<void>
   return handled
 }
 
-void t.test('ref.close drops queued messages only while the client is connected', async (t) => {
+void t.test('a kick from outside drops queued messages only while the client is connected', async (t) => {
   t.strictSame(await handledAfter(t, ({ ref }) => ref.close(...REJECTED)), [1])
-  t.strictSame(await handledAfter(t, async ({ ref }, leave) => {
+  t.strictSame(await handledAfter(t, async ({ id, server }, leave) => {
     await leave()
-    ref.close(...REJECTED)
+    server.websock.ref(id).close(...REJECTED)
   }), [1, 2])
 })
 
