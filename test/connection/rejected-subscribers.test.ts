@@ -274,6 +274,7 @@ void t.test('a stop keeps its code although the held broadcasts have overflowed'
   t.strictSame(client.received, [])
 })
 
+const CHECKS = [['init', false], ['init', true], ['guard', false], ['guard', true]] as const
 const AFTER_KICK: Record<string, (ws: any) => unknown> = {
   'the result': (ws) => ws.push('secret'),
   'ws.send': (ws) => { ws.send('secret') },
@@ -281,15 +282,16 @@ const AFTER_KICK: Record<string, (ws: any) => unknown> = {
 }
 
 for (const [name, send] of Object.entries(AFTER_KICK)) {
-  for (const isAsync of [false, true]) {
-    void t.test(`${name} is discarded after ref.close (async: ${isAsync})`, async (t) => {
+  for (const [callback, isAsync] of CHECKS) {
+    void t.test(`ref.close in ${callback} discards ${name} (async: ${isAsync})`, async (t) => {
       function check (ws: any): unknown {
         ws.send('goodbye')
         ws.ref.close(4403)
         return send(ws)
       }
       const outcome = await outcomeOf(t, {
-        init: (_args, ws): any => isAsync ? turns().then(() => check(ws)) : check(ws)
+        [callback]: (...args: unknown[]) =>
+          isAsync ? turns().then(() => check(args.at(-1))) : check(args.at(-1))
       })
       t.strictSame(outcome, { code: 4403, received: ['goodbye'] })
     })

@@ -276,11 +276,11 @@ async function handledAfter (t: Test, kick: (ws: any, leave: () => Promise<void>
   return handled
 }
 
-void t.test('a kick from outside drops queued messages only while the client is connected', async (t) => {
+void t.test('an outside kick drops queued messages only of a connected client', async (t) => {
   t.strictSame(await handledAfter(t, ({ ref }) => ref.close(...REJECTED)), [1])
-  t.strictSame(await handledAfter(t, async ({ id, server }, leave) => {
+  t.strictSame(await handledAfter(t, async ({ ref }, leave) => {
     await leave()
-    server.websock.ref(id).close(...REJECTED)
+    ref.close(...REJECTED)
   }), [1, 2])
 })
 
