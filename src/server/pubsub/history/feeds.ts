@@ -56,6 +56,8 @@ export class Feeds<Prepared> implements FeedOwner<Prepared> {
   /** Returns undefined if the topic has no followers on this node. */
   get (engineName: string): Feed<Prepared> | undefined { return this.#feeds.get(engineName) }
 
+  values (): Iterable<Feed<Prepared>> { return this.#feeds.values() }
+
   follow (config: TopicConfig, follower: Follower<Prepared>, tag?: string): Cursor<Prepared> {
     this.#counts.followers++
     const feed = this.#feeds.get(config.name) ?? this.#open(config)

@@ -1,9 +1,9 @@
-import { isEndTopic, type Announcement } from './broker/envelope.ts'
+import type { Announcement } from '../broker/envelope.ts'
 
 export interface StaleJoinsOwner {
-  /** The topics that have subscribers on this node. */
+  /** The topics that are in use on this node. */
   names (): Iterable<string>
-  /** Ends the procedure joins of a topic with 503. Returns false if it has none. */
+  /** Ends the joins and streams of a topic with 503. Returns false if it has none. */
   interruptJoins (topic: string): boolean
 }
 
@@ -36,11 +36,9 @@ export class StaleJoins {
     else for (const topic of announcement.topics) this.#interrupt(topic)
   }
 
-  /** Interrupts the joins of all plain topics, a few topics at a time. */
+  /** Interrupts the joins of all topics, a few topics at a time. */
   interruptAll (): void {
-    for (const topic of this.#subscriptions.names()) {
-      if (!isEndTopic(topic)) this.#sweep.add(topic)
-    }
+    for (const topic of this.#subscriptions.names()) this.#sweep.add(topic)
     this.#topicsPerStep = this.#sweep.size / SWEEP_STEPS
     if (!this.#isSweeping) this.#continueSweep(1)
   }

@@ -1,10 +1,14 @@
-import type { SystemMessage } from '../handler/events.ts'
-import { Listener } from './listener.ts'
+import { Listener } from '../listener.ts'
+import type { Subscriber } from '../subscriptions.ts'
 
 /** How many connections run `handleGap` at a time. Each may query a database. */
 const MAX_CONCURRENT = 50
 /** A `handleGap` that takes longer than this frees its slot for the next connection. */
 const SLOT_TIMEOUT_MS = 5_000
+/** A connection that is closed for its gap holds a slot this long, so 1,000 close per second. */
+const RECONNECT_SLOT_MS = 50
+
+type Notified = Pick<Subscriber<unknown>, 'notify' | 'hasHandleGap' | 'reconnect'>
 
 export interface GapsOwner<S> {
   /** Iterates over the topics of a subscriber, and reflects changes that happen meanwhile. */
@@ -26,12 +30,13 @@ interface Gap {
  *
  * A subscriber is notified once per gap, and only when all its topics are subscribed again, so
  * that state which it then reloads from a database is complete. Listeners are notified immediately.
- * Connections are notified a few at a time, to avoid a thundering herd.
+ * Connections are notified a few at a time, to avoid a thundering herd. One without `handleGap` is
+ * closed instead, so that its client reconnects.
  *
  * The broker confirms topics over many turns of the event loop. The work of each turn therefore
  * depends only on what has changed in it, and not on the number of subscribers or their topics.
  */
-export class Gaps<S extends { notify (message: SystemMessage): unknown }> {
+export class Gaps<S extends Notified> {
   readonly #owner: GapsOwner<S>
   readonly #gaps = new Map<S, Gap>()
   /** The subscribers that the next `notify` considers. */
@@ -110,10 +115,13 @@ export class Gaps<S extends { notify (message: SystemMessage): unknown }> {
       clearTimeout(slot)
       if (this.#slots.delete(slot)) this.#fillSlots()
     }
-    const slot = setTimeout(done, SLOT_TIMEOUT_MS).unref()
+    const reconnects = mustReconnect(subscriber)
+    const slot = setTimeout(done, reconnects ? RECONNECT_SLOT_MS : SLOT_TIMEOUT_MS).unref()
     // A getter, because the notification may wait in the mailbox while the gap grows older.
     const info = { get ms () { return Math.ceil(performance.now() - gap.since) } }
-    if (subscriber.notify({ type: 'gap', info, done }) === true) this.#slots.add(slot)
+    const hasBegun =
+      reconnects ? subscriber.reconnect?.() : subscriber.notify({ type: 'gap', info, done })
+    if (hasBegun === true) this.#slots.add(slot)
     else clearTimeout(slot)
   }
 
@@ -132,4 +140,9 @@ export class Gaps<S extends { notify (message: SystemMessage): unknown }> {
     }
     return undefined
   }
+}
+
+/** True for a connection that gets over a gap only by reconnecting. */
+export function mustReconnect (subscriber: Notified): boolean {
+  return subscriber.reconnect !== undefined && subscriber.hasHandleGap !== true
 }

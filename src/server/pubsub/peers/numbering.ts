@@ -1,0 +1,51 @@
+/**
+ * The field `seq` of a heartbeat. `required` is the number of the latest earlier heartbeat that was
+ * sent next to a publication, or 0. A receiver that lacks it may lack that publication too.
+ */
+export type Sequence = readonly [number: number, required: number, requiredAgeSeconds: number]
+
+interface Heartbeat {
+  readonly number: number
+  /** In ms of `performance.now()`. */
+  readonly sentAt: number
+}
+
+const NONE: Heartbeat = { number: 0, sentAt: 0 }
+
+/** Numbers the heartbeats of this node. The README of this folder explains the rules. */
+export class Numbering {
+  #count = 0
+  /** The latest heartbeat that is not known to have failed. */
+  #previous = NONE
+  #accepted = NONE
+  #required = NONE
+  #hasPublished = false
+
+  onPublished (): void { this.#hasPublished = true }
+
+  /** @param send Sends a heartbeat, and resolves with true if the broker accepts it. */
+  send (send: (sequence: Sequence) => Promise<boolean>): void {
+    const heartbeat = { number: ++this.#count, sentAt: performance.now() }
+    // A publication lies between two heartbeats, and its loss may have taken either with it.
+    const required = this.#hasPublished ? this.#previous : this.#required
+    if (this.#hasPublished) this.#required = heartbeat
+    this.#hasPublished = false
+    this.#previous = heartbeat
+    const ageMs = required === NONE ? 0 : heartbeat.sentAt - required.sentAt
+    void send([heartbeat.number, required.number, Math.floor(ageMs / 1000)]).then((isAccepted) => {
+      if (isAccepted) this.#accepted = heartbeat
+      else this.#forgetUnaccepted()
+    })
+  }
+
+  /** This node knows of such a loss, and announces its topics. Nobody else needs to reload. */
+  #forgetUnaccepted (): void {
+    this.#previous = this.#accepted
+    if (this.#required.number > this.#accepted.number) this.#required = this.#accepted
+  }
+}
+
+export function isSequence (value: unknown): value is Sequence {
+  return Array.isArray(value) && value.length === 3 &&
+    value.every((count: unknown) => Number.isSafeInteger(count))
+}
