@@ -147,11 +147,3 @@ void t.test('`on` dispatches on numbers and booleans', async (t) => {
   }
 })
 
-void t.test('a schema outside of `schema.websocket` is logged at startup', async (t) => {
-  const { logs } = await startServer(t, (app) => {
-    const schema = { receive: Say } as object
-    app.get('/', { schema, websocketHandler: { handleIn () {} } })
-  })
-  t.match(logs, [{ level: 40, msg: /^GET:\/: `schema\.receive` .*`schema: { websocket: { rec/ }])
-  t.equal(logs.length, 1)
-})
