@@ -39,7 +39,7 @@ async function assertReloads (
   t: Test, engines: readonly [Engine, Engine], lose: (writer: ViewNode) => Promise<void>
 ): Promise<void> {
   const writer = await startViewNode(t, engines[0])
-  const reader = await startViewNode(t, engines[1], { remoteGaps: true })
+  const reader = await startViewNode(t, engines[1])
   await until(() => [writer, reader].every(({ websock }) =>
     websock.ready() && websock.stats().presence.nodes === 2))
   const { client } = await reader.open('watch', 'board')

@@ -76,8 +76,7 @@ void t.test('a snapshot that arrives after its node has shut down is ignored', a
   network.isDelayed = ({ isDirect }) => isDirect
   const c = network.start('c')
   await network.settle()
-  const stop = a.start()
-  stop()
+  a.sayGoodbye()
   await network.settle()
   network.isDelayed = () => false
   await network.settle()

@@ -1,4 +1,4 @@
-// With `remoteGaps`, nodes whose reloads lose publications could make each other reload forever.
+// Nodes whose reloads lose publications could make each other reload forever.
 import type { Test } from 'tap'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { countUp } from '../../src/testing/engines/node.ts'
@@ -12,7 +12,7 @@ async function startRejected (
   t: Test, clock: FrozenClock, network: MemoryNetwork, { republishes = false } = {}
 ) {
   const { engine, link } = createEngine(network)
-  const { websock, logs } = await startViewNode(t, engine, { remoteGaps: true })
+  const { websock, logs } = await startViewNode(t, engine)
   const node = {
     gaps: 0,
     lose: () => websock.publish('a', 1),

@@ -6,10 +6,8 @@ import { gate } from '../helpers/until.ts'
 import { exactTest } from './frozen-clock.ts'
 import { reject, start } from './lossy-nodes.ts'
 
-const ENABLED = { remoteGaps: true }
-
-exactTest('without the option, a loss calls nothing and logs one warning', async (t, clock) => {
-  const { reader, lose } = await start(t, clock)
+exactTest('with `remoteGaps: false`, a loss calls nothing', async (t, clock) => {
+  const { reader, lose } = await start(t, clock, { remoteGaps: false })
   const handleGap = t.captureFn(() => {})
   reader.websock.subscribe('listened', { handleGap })
   reader.websock.subscribe('indifferent', { handleInfo () {} })
@@ -21,34 +19,31 @@ exactTest('without the option, a loss calls nothing and logs one warning', async
     lose(topic)
     await clock.advance(6_000)
   }
-  t.equal(reader.logs.length, 1)
-  t.match(reader.logs[0], { level: 40, topic: 'connected', msg: /`remoteGaps: true`/ })
+  t.strictSame(reader.logs, [])
   t.equal(handleGap.calls.length, 0)
   reader.websock.broadcast('connected', 'later')
   t.equal(await client.next(), 'later')
 })
 
-for (const remoteGaps of [false, true]) {
-  exactTest(`logs a handleGap getter that throws, remoteGaps: ${remoteGaps}`, async (t, clock) => {
-    const { writer, reader, lose } = await start(t, clock, { remoteGaps })
-    const infos: unknown[] = []
-    reader.websock.subscribe('a', {
-      handleInfo (info) { infos.push(info) },
-      get handleGap (): never { throw new Error('not mocked') }
-    })
-    lose('a')
-    await clock.advance(6_000)
-    writer.websock.publish('a', 'later')
-    await clock.advance(1_000)
-    t.strictSame(infos, ['later'])
-    t.strictSame(reader.logs.map(({ msg, err }) => [msg, err?.message]), [
-      ['a listener of a topic failed', 'not mocked']
-    ])
+exactTest('logs a handleGap getter that throws', async (t, clock) => {
+  const { writer, reader, lose } = await start(t, clock)
+  const infos: unknown[] = []
+  reader.websock.subscribe('a', {
+    handleInfo (info) { infos.push(info) },
+    get handleGap (): never { throw new Error('not mocked') }
   })
-}
+  lose('a')
+  await clock.advance(6_000)
+  writer.websock.publish('a', 'later')
+  await clock.advance(1_000)
+  t.strictSame(infos, ['later'])
+  t.strictSame(reader.logs.map(({ msg, err }) => [msg, err?.message]), [
+    ['a listener of a topic failed', 'not mocked']
+  ])
+})
 
 exactTest('a closed app starts no timer for a delayed gap', async (t, clock) => {
-  const { network, writer, reader } = await start(t, clock, ENABLED)
+  const { network, writer, reader } = await start(t, clock)
   const { engine } = await startEngine(t, network.createEngine())
   reader.websock.subscribe('a', { handleGap () { t.fail('the gap is not due') } })
   // A node of 1.2.2 starts the body with a carriage return.
@@ -63,13 +58,12 @@ exactTest('a closed app starts no timer for a delayed gap', async (t, clock) => 
 
 for (const [what, count] of [['their topic', 0], ['all topics', 10_001]] as const) {
   exactTest(`connections reload 50 at a time when a node announces ${what}`, async (t, clock) => {
-    // The sender needs no option.
     const { network, lose } = await start(t, clock)
     const database = gate()
     const handleGap = t.captureFn(() => database.opened)
     const { url, logs } = await startRoute(t, {
       init (_args, ws) { ws.subscribe('a') }, handleGap
-    }, {}, { websock: { engine: network.createEngine(), ...ENABLED } })
+    }, {}, { websock: { engine: network.createEngine() } })
     await Promise.all(countUp(60).map(() => connect(t, url('/'))))
     lose('a', ...countUp(count).map(String))
     await clock.advance(2_000)
@@ -82,7 +76,7 @@ for (const [what, count] of [['their topic', 0], ['all topics', 10_001]] as cons
 }
 
 exactTest('a listener of many topics gets one gap in 5 s', async (t, clock) => {
-  const { reader, lose } = await start(t, clock, ENABLED)
+  const { reader, lose } = await start(t, clock)
   await clock.advance(2_000)
   const startedAt = performance.now()
   const calls: Array<[at: number, seconds: number]> = []
@@ -102,7 +96,7 @@ exactTest('a listener of many topics gets one gap in 5 s', async (t, clock) => {
 })
 
 exactTest('an announced gap is never shortened by a wrong age or clock', async (t, clock) => {
-  const { network, reader } = await start(t, clock, ENABLED)
+  const { network, reader } = await start(t, clock)
   const { engine } = await startEngine(t, network.createEngine())
   const gaps: number[] = []
   reader.websock.subscribe('a', { handleGap ({ ms }) { gaps.push(ms) } })
@@ -121,7 +115,7 @@ exactTest('an announced gap is never shortened by a wrong age or clock', async (
 })
 
 exactTest('a node that could not receive announcements reports a gap', async (t, clock) => {
-  const { reader, readerLink } = await start(t, clock, ENABLED)
+  const { reader, readerLink } = await start(t, clock)
   const gaps: number[] = []
   reader.websock.subscribe('a', { handleGap ({ ms }) { gaps.push(ms) } })
   readerLink.listener.dropped('p')
@@ -130,7 +124,7 @@ exactTest('a node that could not receive announcements reports a gap', async (t,
 })
 
 exactTest("the announcements that follow a node's own gap cause one more", async (t, clock) => {
-  const { reader, readerLink, lose } = await start(t, clock, ENABLED)
+  const { reader, readerLink, lose } = await start(t, clock)
   const startedAt = performance.now()
   const calls: number[] = []
   reader.websock.subscribe('a', { handleGap () { calls.push(performance.now() - startedAt) } })
@@ -145,7 +139,7 @@ exactTest("the announcements that follow a node's own gap cause one more", async
 
 for (const [when, second, expected] of [['before', 0, 2], ['in', 1, 1], ['after', 2, 2]] as const) {
   exactTest(`with a loss ${when} its own outage, a node has ${expected} gaps`, async (t, clock) => {
-    const { writer, reader, link, readerLink } = await start(t, clock, ENABLED)
+    const { writer, reader, link, readerLink } = await start(t, clock)
     let gaps = 0
     reader.websock.subscribe('a', { handleGap () { gaps++ } })
     // With `cut`, the reader's gap would reach back to its start.
@@ -162,7 +156,7 @@ for (const [when, second, expected] of [['before', 0, 2], ['in', 1, 1], ['after'
 }
 
 exactTest("an announced gap waits for a listener's running handleGap", async (t, clock) => {
-  const { reader, lose } = await start(t, clock, ENABLED)
+  const { reader, lose } = await start(t, clock)
   const reload = gate()
   const handleGap = t.captureFn((): unknown => reload.opened.then(reject))
   reader.websock.subscribe('a', { handleGap })
@@ -177,7 +171,7 @@ exactTest("an announced gap waits for a listener's running handleGap", async (t,
 })
 
 exactTest("a node's own gap does not overlap a listener's announced one", async (t, clock) => {
-  const { reader, readerLink, lose } = await start(t, clock, ENABLED)
+  const { reader, readerLink, lose } = await start(t, clock)
   const reload = gate()
   const handleGap = t.captureFn((): unknown => reload.opened)
   reader.websock.subscribe('a', { handleGap })
@@ -193,7 +187,7 @@ exactTest("a node's own gap does not overlap a listener's announced one", async 
 })
 
 exactTest('a handleGap that never settles delays the next by a minute', async (t, clock) => {
-  const { reader, lose } = await start(t, clock, ENABLED)
+  const { reader, lose } = await start(t, clock)
   const handleGap = t.captureFn((): unknown => gate().opened)
   reader.websock.subscribe('a', { handleGap })
   lose('a')
@@ -203,7 +197,7 @@ exactTest('a handleGap that never settles delays the next by a minute', async (t
 })
 
 exactTest('a reload before announcements can arrive again is repeated', async (t, clock) => {
-  const { reader, readerLink, readerEngine, lose } = await start(t, clock, ENABLED)
+  const { reader, readerLink, readerEngine, lose } = await start(t, clock)
   const handleGap = t.captureFn(() => {})
   reader.websock.subscribe('a', { handleGap })
   const { subscribe } = readerEngine

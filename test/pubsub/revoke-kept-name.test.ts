@@ -19,35 +19,26 @@ async function join (t: Test, prepare: (call: any) => unknown = () => {}) {
   return started
 }
 
-const UNREVOKABLE: Record<string, (call: any) => unknown> = {
+const PREPARATIONS: Record<string, (call: any) => unknown> = {
   'only follows': () => {},
   'also tracks presence under that name': (call) => call.track(NAME, 'ann'),
+  'has called revokeOn': (call) => call.revokeOn(NAME),
   'has a listener on the server beside it': (call) => { call.server.websock.subscribe(NAME, {}) }
 }
 
-for (const [name, prepare] of Object.entries(UNREVOKABLE)) {
-  void t.test(`revoke warns once if the join of a kept topic ${name}`, async (t) => {
+for (const [name, prepare] of Object.entries(PREPARATIONS)) {
+  void t.test(`revoke ends the join of a kept topic that ${name}`, async (t) => {
     const { peer, logs, websock } = await join(t, prepare)
     await websock.revoke(NAME)
     await websock.revoke(NAME)
-    t.strictSame(await peer.rest(), [])
-    t.equal(logs.length, 1)
-    t.match(logs[0], { level: 40, topic: NAME, msg: /removes none of its followers/ })
+    await websock.broadcast(history, { text: 'after' })
+    t.strictSame(await peer.rest(), ['1 ended 403'])
+    t.strictSame(messagesOf(logs), [])
   })
 }
 
-void t.test('revoke ends a join that has called revokeOn, and does not warn', async (t) => {
-  const { peer, logs, websock } = await join(t, (call) => call.revokeOn(NAME))
-  await websock.revoke(NAME)
-  await websock.revoke(NAME)
+void t.test('revoke accepts the kept topic itself', async (t) => {
+  const { peer, websock } = await join(t)
+  await websock.revoke(history)
   t.strictSame(await peer.rest(), ['1 ended 403'])
-  t.strictSame(messagesOf(logs), [])
-})
-
-void t.test('revoke does not warn when the last follower has left', async (t) => {
-  const { peer, logs, websock } = await join(t)
-  peer.leave(1)
-  await peer.rest()
-  await websock.revoke(NAME)
-  t.strictSame(messagesOf(logs), [])
 })

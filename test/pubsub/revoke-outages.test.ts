@@ -46,7 +46,7 @@ test('revoke waits for the first connection to the broker', async (t, clock) => 
   network.goUp()
   await clock.runUntilSettled(revoked)
   await t.resolves(revoked)
-  t.strictSame(broker.topics, ['t:a'])
+  t.strictSame(broker.topics, ['t:a', 'e:a'])
 })
 
 test('revoke rejects if the first connection fails, and is never sent later', async (t, clock) => {
@@ -86,13 +86,13 @@ test('endJoins waits 5 s for a history that is slower than the broker', async (t
   await t.rejects(ended, UNCONFIRMED)
 })
 
-test('revoke does not wait for the other nodes after the broker connects', async (t, clock) => {
+test('revoke rejects if no time is left to discover the other nodes', async (t, clock) => {
   const { websock, network } = await start(t, clock, { isReady: false })
   const revoked = websock.revoke('a')
   await clock.advance(4_900)
   network.goUp()
-  t.equal(await clock.runUntilSettled(revoked), 0)
-  await t.resolves(revoked)
+  await clock.runUntilSettled(revoked)
+  await t.rejects(revoked, UNCONFIRMED)
 })
 
 test('app.close() sends an end that was not awaited', async (t, clock) => {

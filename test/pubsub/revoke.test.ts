@@ -69,7 +69,6 @@ void t.test('revoke ends a plain subscription, and leaves listeners subscribed',
 
 void t.test('an invalid topic throws', async (t) => {
   const { websock } = await startRooms(t)
-  t.throws(() => websock.revoke(lines('a') as never), { code: 'FST_WEBSOCK_KEPT_TOPIC' })
   t.throws(() => websock.revoke(''), { code: 'FST_WEBSOCK_INVALID_TOPIC' })
   t.throws(() => websock.endJoins(''), { code: 'FST_WEBSOCK_INVALID_TOPIC' })
 })
