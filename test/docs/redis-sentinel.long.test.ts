@@ -30,14 +30,6 @@ void t.test('the example skips a dead sentinel', { skip }, async (t) => {
   t.equal(await app.websock.engineReady(), true)
 })
 
-void t.test('the example pings an idle sentinel before its socket times out', {
-  skip
-}, async (t) => {
-  const { printed } = await runExample(t, await startSentinels(t, 1))
-  const { pingInterval, socket } = printed.sentinelClientOptions!
-  t.ok(pingInterval! < socket!.socketTimeout!)
-})
-
 void t.test('the example skips a frozen sentinel', { skip }, async (t) => {
   const sentinels = await startSentinels(t, 3)
   await sentinels[0]!.freeze()
@@ -58,7 +50,8 @@ void t.test('the example skips two of five sentinels that accept no connection',
 
 void t.test("the app's own client logs a frozen sentinel, and continues", { skip }, async (t) => {
   const sentinels = await startSentinels(t, 3)
-  const { client, logs } = await runExample(t, sentinels)
+  const { sentinelClientOptions } = readSetting('redis')
+  const { client, logs } = await runExample(t, sentinels, sentinelClientOptions)
   await client.connect()
   t.teardown(() => client.destroy())
   await sentinels[0]!.freeze()
@@ -67,17 +60,16 @@ void t.test("the app's own client logs a frozen sentinel, and continues", { skip
 })
 
 void t.test('the setting for ioredis skips a frozen sentinel', { skip }, async (t) => {
-  const [, setting] = /^With `ioredis`, set `(.+?)`/m.exec(readPage('docs/deployment/redis.md'))!
   const sentinels = await startSentinels(t, 2)
   await sentinels[0]!.freeze()
   const client = new Redis({
     name: 'main',
     sentinels: sentinels.map(addressOf),
     lazyConnect: true,
-    ...runInThisContext(`({ ${setting} })`)
+    ...readSetting('ioredis')
   })
-  const node = await startEngine(t, redisEngine(client))
-  await t.resolves(node.publish('topic', 1))
+  t.teardown(() => client.disconnect())
+  t.equal(await client.set('key', 'value'), 'OK')
 })
 
 void t.test('a user with only the rights in the ACL table connects', { skip }, async (t) => {
@@ -85,8 +77,9 @@ void t.test('a user with only the rights in the ACL table connects', { skip }, a
   const admin = await connectAdmin(t, sentinel.port)
   await admin.ask('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', ...readAclRules())
   await admin.ask('ACL', 'SETUSER', 'default', 'off')
-  const credentials = { username: 'app', password: 'secret' }
-  const { app, client, logs } = await runExample(t, [sentinel], credentials)
+  const { app, client, logs } = await runExample(t, [sentinel], {
+    ...readSetting('redis').sentinelClientOptions, username: 'app', password: 'secret'
+  })
   t.equal(await app.websock.engineReady(PATIENT), true)
   await client.connect()
   t.teardown(() => client.destroy())
@@ -98,6 +91,13 @@ void t.test('a user with only the rights in the ACL table connects', { skip }, a
   t.strictSame(await admin.ask('ACL', 'LOG'), [], 'the sentinel has denied nothing')
   t.strictSame(logs, [])
 })
+
+/** Returns the options with which the app's own client skips an unresponsive sentinel. */
+function readSetting (client: 'redis' | 'ioredis'): { sentinelClientOptions?: object } {
+  const pattern = new RegExp(`\`(sentinel[^\`]+)\` with \`${client}\``)
+  const [, setting] = pattern.exec(readPage('docs/deployment/redis.md'))!
+  return runInThisContext(`({ ${setting} })`)
+}
 
 /** Returns the row for the user in `sentinelClientOptions` as arguments of ACL SETUSER. */
 function readAclRules (): string[] {
@@ -112,8 +112,8 @@ async function startSentinels (t: Test, count: number): Promise<Broker[]> {
   return await Promise.all(Array.from({ length: count }, start))
 }
 
-/** Runs the block with all its options, but with the addresses and credentials of `sentinels`. */
-async function runExample (t: Test, sentinels: Broker[], credentials = {}) {
+/** Runs the block with all its options, but with the addresses of `sentinels`. */
+async function runExample (t: Test, sentinels: Broker[], sentinelClientOptions?: object) {
   const { app, logs } = buildApp(t)
   let printed!: Parameters<typeof createSentinel>[0]
   let client!: ReturnType<typeof createSentinel>
@@ -126,7 +126,7 @@ async function runExample (t: Test, sentinels: Broker[], credentials = {}) {
       client = createSentinel({
         ...options,
         sentinelRootNodes: sentinels.map(addressOf),
-        sentinelClientOptions: { ...options.sentinelClientOptions, ...credentials }
+        ...sentinelClientOptions && { sentinelClientOptions }
       })
       return client
     }

@@ -14,7 +14,7 @@ import { startProxy } from '../helpers/proxy.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 import { UNTIMED_CASES } from './frozen-broker.ts'
-import { startConfigured } from './nats-server.ts'
+import { startConfigured, untilStatus } from './nats-server.ts'
 
 const skip = skipWithout('nats-server')
 // Each test has its own broker, and mostly waits.
@@ -66,24 +66,29 @@ void t.test('an engine that starts during an outage is up after it', { skip }, a
   t.strictSame(node.turns, ['up'])
 })
 
-void t.test('an engine is down when its client gives up or is closed', { skip }, async (t) => {
-  const broker = await startNats(t)
-  const oneAttempt = { maxReconnectAttempts: 1, reconnectTimeWait: 1 }
-  const impatient = await openNats(t, broker.port, oneAttempt)
-  const closed = await openNats(t, broker.port)
-  const nodes = [
-    await startEngine(t, natsEngine(impatient)), await startEngine(t, natsEngine(closed))
-  ]
-  for (const node of nodes) await node.subscribe('topic')
-  await closed.close()
-  await broker.kill()
-  await impatient.closed()
-  for (const node of nodes) {
-    await node.until(() => node.turns.length > 1, 'down')
-    t.strictSame(node.turns, ['up', 'down'])
-    await t.rejects(node.publish('topic', 1), DOWN)
-  }
+void t.test('an engine is down when its connection is closed', { skip }, async (t) => {
+  const connection = await openNats(t, (await startNats(t)).port)
+  const node = await startEngine(t, natsEngine(connection))
+  await node.subscribe('topic')
+  await connection.close()
+  await node.until(() => node.turns.length > 1, 'down')
+  t.strictSame(node.turns, ['up', 'down'])
+  await t.rejects(node.publish('topic', 1), DOWN)
 })
+
+for (const limit of [{}, { maxReconnectAttempts: 1 }, { reconnect: false }]) {
+  void t.test(`a connection with ${JSON.stringify(limit)} never gives up`, { skip }, async (t) => {
+    const broker = await startNats(t)
+    const connection = await openNats(t, broker.port, limit)
+    const node = await startEngine(t, natsEngine(connection))
+    await broker.kill()
+    await assertComesBack(t, node, async () => {
+      // The client's default is ten attempts.
+      await untilStatus(connection, 'reconnecting', 12)
+      await broker.start()
+    })
+  })
+}
 
 void t.test('a publication is not resent after a reconnect', { skip }, async (t) => {
   const { port } = await startNats(t)
@@ -174,15 +179,19 @@ void t.test('the `max_payload` of a restarted server applies', { skip }, async (
 void t.test('the engine is down while its password is rejected', { skip }, async (t) => {
   const withPassword = (password: string) => `authorization: { user: u, password: ${password} }`
   const broker = await startConfigured(t, withPassword('before'))
-  const user = { user: 'u', pass: 'before', ignoreAuthErrorAbort: true }
-  const node = await startEngine(t, natsEngine(await openNats(t, broker.port, user)))
+  const connection = await openNats(t, broker.port, { user: 'u', pass: 'before' })
+  const node = await startEngine(t, natsEngine(connection))
   await node.subscribe('topic')
   const change = async (password: string): Promise<void> => {
     await writeFile(`${broker.folder}/server.conf`, withPassword(password))
     await broker.reload(/Reloaded server configuration/)
   }
   await change('after')
-  await assertComesBack(t, node, () => change('before'))
+  await assertComesBack(t, node, async () => {
+    // By default the client gives up after two rejections.
+    await untilStatus(connection, 'error', 3)
+    await change('before')
+  })
 })
 
 void t.test('lame duck mode causes one reconnect to another server', { skip }, async (t) => {

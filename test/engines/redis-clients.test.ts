@@ -198,12 +198,13 @@ void t.test('an unsupported client version reports down with the reason', async 
   const refusing = {
     sSubscribe: nothing, getPubSubListeners: nothing, sendCommand: nothing, duplicate
   }
+  const refusingIoredis = { ssubscribe: nothing, duplicate, options: {} }
   const noAccess = /This version of `redis` does not give access to the clients of its servers/
   for (const [client, message] of [
     [sentinel, noAccess],
     [cluster, noAccess],
     [refusing, /is not duplicated/],
-    [{ ssubscribe: nothing, duplicate }, /is not duplicated/]
+    [refusingIoredis, /is not duplicated/]
   ] as const) {
     const node = await startEngine(t, redisEngine(client), 'down')
     t.match(node.reasons[0], { message })

@@ -1,8 +1,10 @@
-import t from 'tap'
+import t, { type Test } from 'tap'
+import { redisEngine } from '../../src/engines/redis-engine.ts'
 import { Broker, REDIS, startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
+import { startEngine } from '../helpers/engines.ts'
 import { startRedisRooms } from '../helpers/kept-rooms.ts'
-import { connectAdmin } from '../helpers/redis-clients.ts'
+import { connectAdmin, REDIS_CLIENTS } from '../helpers/redis-clients.ts'
 import { until } from '../helpers/until.ts'
 import { logsMatching } from '../pubsub/kept-helpers.ts'
 
@@ -12,7 +14,7 @@ const SLOW_LOADING = [
   '--key-load-delay', '10000', '--loading-process-events-interval-bytes', '1024'
 ]
 
-void t.test('a Redis that is loading its data is logged as an outage', { skip }, async (t) => {
+async function startLoadingRedis (t: Test): Promise<Broker> {
   const first = await startRedis(t)
   const admin = await connectAdmin(t, first.port)
   await admin.ask('CONFIG', 'SET', 'rdbcompression', 'no')
@@ -29,7 +31,23 @@ void t.test('a Redis that is loading its data is logged as an outage', { skip },
   }, first.port, first.folder)
   t.teardown(() => loading.kill())
   await loading.start()
+  return loading
+}
 
+void t.test('every client carries publications while Redis loads its data', { skip }, async (t) => {
+  const { port } = await startLoadingRedis(t)
+  for (const { name, create } of REDIS_CLIENTS) {
+    const node = await startEngine(t, redisEngine(create(port)))
+    await node.subscribe(name)
+    await node.publish(name, 1)
+    await node.receives(1)
+    t.strictSame(node.turns, ['up'], name)
+  }
+  t.match(await (await connectAdmin(t, port)).ask('INFO', 'persistence'), /^loading:1/m)
+})
+
+void t.test('a Redis that is loading its data is logged as an outage', { skip }, async (t) => {
+  const loading = await startLoadingRedis(t)
   const node = await startRedisRooms(t, loading.port)
   const { websock } = node.app
   void node.broadcastOnce(1)

@@ -22,68 +22,71 @@ const lazyConnect = true
 // Each test has its own broker, and mostly waits.
 t.jobs = 4
 
-/** More attempts, each with another delay, than the number of errors logged in one outage. */
-const retryStrategy = (attempt: number): number | null => attempt <= 12 ? attempt : null
-const reconnectStrategy = (attempt: number): number | Error =>
-  retryStrategy(attempt) ?? new Error('too many attempts')
+/** A retry strategy that allows no retry. */
+class RetryLimit {
+  #count = 0
 
-const LIMITED_CLIENTS: Record<string, Record<string, (port: number) => Client>> = {
-  'socket.reconnectStrategy': {
-    'redis 6': (port) => createClient({ socket: { host, port, reconnectStrategy } }),
-    'redis 5': (port) => createClient5({ socket: { host, port, reconnectStrategy } }),
-    'redis 6 without retries': (port) =>
-      createClient({ socket: { host, port, reconnectStrategy: false } }),
-    'redis 5 without retries': (port) =>
-      createClient5({ socket: { host, port, reconnectStrategy: false } })
-  },
-  retryStrategy: {
-    'ioredis 6': (port) => new Redis({ host, port, lazyConnect, retryStrategy }),
-    'ioredis 5': (port) => new Redis5({ host, port, lazyConnect, retryStrategy }),
-    'ioredis 6 without retries': (port) =>
-      new Redis({ host, port, lazyConnect, retryStrategy: null })
+  readonly giveUp = (): undefined => { this.#count++ }
+
+  /** Resolves when more clients have given up than the engine has at one time. */
+  async untilReached (): Promise<void> {
+    const before = this.#count
+    await until(() => this.#count > before + 2, 'the clients give up')
   }
 }
 
-for (const [setting, clients] of Object.entries(LIMITED_CLIENTS)) {
-  for (const [name, create] of Object.entries(clients)) {
-    void t.test(`${name} logs one warning when it gives up in an outage`, { skip }, async (t) => {
-      const redis = await startRedis(t)
-      const node = await startNode(t, create(redis.port))
-      await until(node.isConnected)
-      await redis.kill()
-      await assertGivesUp(t, node, setting)
-    })
+const LIMITED_CLIENTS: Record<string, (port: number, giveUp: () => undefined) => Client> = {
+  'redis 6': (port, giveUp) =>
+    createClient({ socket: { host, port, reconnectStrategy: () => giveUp() ?? false } }),
+  'redis 5': (port, giveUp) =>
+    createClient5({ socket: { host, port, reconnectStrategy: () => giveUp() ?? false } }),
+  'ioredis 6': (port, retryStrategy) => new Redis({ host, port, lazyConnect, retryStrategy }),
+  'ioredis 5': (port, retryStrategy) => new Redis5({ host, port, lazyConnect, retryStrategy })
+}
 
-    void t.test(`${name} logs one warning when it gives up at startup`, { skip }, async (t) => {
-      const { port } = await createRedis(t)
-      await assertGivesUp(t, await startNode(t, create(port)), setting)
-    })
-  }
+for (const [name, create] of Object.entries(LIMITED_CLIENTS)) {
+  void t.test(`the engine reconnects after ${name} has given up`, { skip }, async (t) => {
+    const redis = await createRedis(t)
+    const limit = new RetryLimit()
+    const node = await startNode(t, create(redis.port, limit.giveUp))
+    await limit.untilReached()
+    await redis.start()
+    await t.resolves(until(node.isConnected), 'at startup')
+
+    await redis.kill()
+    await limit.untilReached()
+    await redis.start()
+    await t.resolves(until(node.isConnected), 'in an outage')
+  })
 }
 
 for (const [name, Ioredis] of Object.entries({ 'ioredis 6': Redis, 'ioredis 5': Redis5 })) {
   for (const setting of ['retryStrategy', 'sentinelRetryStrategy']) {
-    void t.test(`${name} with sentinels names its ${setting}`, { skip }, async (t) => {
+    void t.test(`${name} with sentinels reconnects despite its ${setting}`, { skip }, async (t) => {
       const redis = await startRedis(t)
       const sentinel = await startSentinel(t, redis)
+      const limit = new RetryLimit()
       const node = await startNode(t, new (Ioredis as typeof Redis)({
-        name: 'main', sentinels: [addressOf(sentinel)], lazyConnect, [setting]: retryStrategy
+        name: 'main', sentinels: [addressOf(sentinel)], lazyConnect, [setting]: limit.giveUp
       }))
       await until(node.isConnected)
-      if (setting === 'sentinelRetryStrategy') await sentinel.kill()
-      await redis.kill()
-      await assertGivesUp(t, node, setting)
+      const brokers = setting === 'retryStrategy' ? [redis] : [sentinel, redis]
+      for (const broker of brokers) await broker.kill()
+      await limit.untilReached()
+      for (const broker of brokers) await broker.start()
+      await t.resolves(until(node.isConnected))
     })
   }
 }
 
-void t.test('an invalid certificate is not blamed on a retry setting', { skip }, async (t) => {
-  const { port } = await createRedis(t)
-  const node = await startNode(t, new Redis({ host, port, lazyConnect, tls: { cert: 'invalid' } }))
+void t.test('the engine connects after an invalid option is corrected', { skip }, async (t) => {
+  const { port } = await startRedis(t)
+  const client = new Redis({ host, port, lazyConnect, tls: { cert: 'invalid' } })
+  const node = await startNode(t, client)
   await until(() => node.logs.length > 0)
-  await node.app.close()
   t.match(node.logs[0]?.err?.code, /^ERR_OSSL_/)
-  t.strictSame(node.retryWarnings(), [])
+  delete client.options.tls
+  await t.resolves(until(node.isConnected))
 })
 
 void t.test('a sentinel of redis reconnects despite its retry limits', { skip }, async (t) => {
@@ -128,8 +131,7 @@ void t.test('a cluster client reconnects', { skip }, async (t) => {
       const node = await startNode(t, new (Ioredis as typeof Cluster)(addresses, options))
       await until(() => node.logs.length > 0, 'the outage is logged')
       proxy.startForwarding()
-      await until(node.isConnected)
-      t.strictSame(node.retryWarnings(), [])
+      await t.resolves(until(node.isConnected))
     })
   }
 })
@@ -138,22 +140,7 @@ type Node = Awaited<ReturnType<typeof startNode>>
 
 async function startNode (t: Test, client: Client) {
   const { app, logs } = await startServer(t, () => {}, { websock: { engine: redisEngine(client) } })
-  return {
-    app,
-    logs,
-    isConnected: () => app.websock.stats().engine?.connected === true,
-    retryWarnings: () => logs.filter(({ err }) => err?.message.includes('Strategy'))
-  }
-}
-
-async function assertGivesUp (t: Test, node: Node, setting: string): Promise<void> {
-  await until(() => node.retryWarnings().length > 0)
-  await node.app.close()
-  t.strictSame(node.retryWarnings().map(({ level, err }) => [level, err?.message]), [[
-    40,
-    'The Redis client has stopped reconnecting, so the engine stays down: ' +
-    `make its \`${setting}\` always return a delay, and restart the process`
-  ]])
+  return { logs, isConnected: () => app.websock.stats().engine?.connected === true }
 }
 
 async function assertReconnects (
@@ -162,9 +149,7 @@ async function assertReconnects (
   await until(() => nodes.every((node) => node.isConnected()))
   await restart()
   for (const node of nodes) {
-    await until(() => node.logs.length > 0 && node.isConnected())
-    await node.app.close()
-    t.strictSame(node.retryWarnings(), [])
+    await t.resolves(until(() => node.logs.length > 0 && node.isConnected()))
   }
 }
 

@@ -27,12 +27,12 @@ export async function startEngine (
   return node
 }
 
-/** Opens a NATS connection that reconnects forever. It is closed when the test ends. */
+/** Opens a NATS connection that reconnects quickly. It is closed when the test ends. */
 export async function openNats (
   t: Teardown, port: number, options: NodeConnectionOptions = {}
 ): Promise<NatsConnection> {
-  const patient = { maxReconnectAttempts: -1, reconnectTimeWait: 50 }
-  const connection = await connect({ ...!options.servers && { port }, ...patient, ...options })
+  const quick = { reconnectTimeWait: 50 }
+  const connection = await connect({ ...!options.servers && { port }, ...quick, ...options })
   t.teardown(() => connection.close())
   return connection
 }
