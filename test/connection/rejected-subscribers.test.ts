@@ -1,5 +1,5 @@
 import t, { type Test } from 'tap'
-import { topic, typed } from '../../src/index.ts'
+import { topic, typed, type PresenceDiff } from '../../src/index.ts'
 import { connectAndSend } from '../helpers/client.ts'
 import { startUntyped, type UntypedRoute } from '../helpers/server.ts'
 import { turns } from '../helpers/until.ts'
@@ -119,7 +119,8 @@ for (const [name, [received, leave]] of Object.entries(DEPARTURES)) {
       },
       handleInfo: (info: unknown, _state: unknown, ws: any) =>
         info === 'end' ? ws.stop() : ws.push(info),
-      handlePresence: ({ joins }, _state, ws) => ws.push(joins.map(({ key }) => key))
+      handlePresence: ({ joins }: PresenceDiff, _state: unknown, ws: any) =>
+        ws.push(joins.map(({ key }) => key))
     })
     const expected = received.flatMap((text) => Array(text === 'private' ? 3 : 2).fill(text))
     t.strictSame(outcome.received.sort(), expected)
@@ -301,7 +302,7 @@ for (const [name, send] of Object.entries(AFTER_KICK)) {
 void t.test('a guard sends a ws.push that it does not return, and keeps the state', async (t) => {
   const outcome = await outcomeOf(t, {
     init: (_args, ws) => ws.ok('guest'),
-    guard (_message, _state, ws) {
+    guard (_message: unknown, _state: unknown, ws: any) {
       ws.push('forbidden')
       ws.post('end')
       return ws.ok('admin')
