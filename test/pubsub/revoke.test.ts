@@ -3,7 +3,7 @@ import type { Engine } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
-import { countHeld, lines, open, REVOKED, startRooms, textsFor } from '../joins/helpers.ts'
+import { countHeld, open, REVOKED, startRooms, textsFor } from '../joins/helpers.ts'
 import { procedure } from '../procedures/server.ts'
 
 const UNCONFIRMED = { code: 'FST_WEBSOCK_UNCONFIRMED' }
