@@ -21,7 +21,10 @@ export interface EndingsOwner {
   readonly sender: Sender
   readonly knowsNodes: boolean
   readonly receivesDirectly: boolean
-  readonly heartbeats: { readonly peers: { readonly active: readonly string[] } }
+  readonly heartbeats: {
+    readonly areAllKnown: boolean
+    readonly peers: { readonly active: readonly string[] }
+  }
   readonly subscriptions: { end (topic: string, reason: Error | undefined): void }
   readonly kept: { flush (topic: KeptTopic): Promise<boolean> | undefined }
   followersOf (name: string): Iterable<{ unfollow (name: string): void }>
@@ -35,7 +38,7 @@ interface Revocation {
 }
 
 /** True if it is confirmed, and false if the broker has not. Otherwise, the nodes that have not. */
-type Outcome = boolean | readonly string[]
+type Outcome = boolean | string
 
 /** How long a call waits for its confirmation. */
 const TIMEOUT_MS = 5_000
@@ -45,6 +48,8 @@ const DISCOVERY_POLL_MS = 10
 const ORDER_MS = 500
 /** The copies of a revocation arrive close to each other, so few need to be remembered. */
 const MAX_APPLIED = 10_000
+
+const UNKNOWN_NODE = 'one that only other nodes have heard'
 
 /**
  * Ends the subscriptions to a topic on all nodes: `app.websock.revoke` and `endJoins`. The README
@@ -105,19 +110,31 @@ export class Endings {
 
   /** A node without a subscriber needs the revocation too, because a check may be in progress. */
   async #confirmOnAllNodes ({ topic, reason, id }: Revocation): Promise<Outcome> {
-    const bridge = this.#bridge
+    if (this.#bridge === undefined) return true
     const pubsub = this.#pubsub
-    if (bridge === undefined) return true
+    const { heartbeats, node, sender } = pubsub
     const deadline = performance.now() + TIMEOUT_MS
-    while (!pubsub.knowsNodes || !pubsub.receivesDirectly) {
-      if (bridge.isDown || performance.now() >= deadline) return false
+    const encoded = encodeRevocation(node, { topic, id, reason: { ...reason, data: undefined } })
+    const isConnected = (): boolean => pubsub.knowsNodes && pubsub.receivesDirectly
+    if (!isConnected() && !await this.#poll(isConnected, deadline)) return false
+    if (!heartbeats.areAllKnown) {
+      // The nodes that are known need not wait. All confirm the second copy.
+      sender.send(PRESENCE, encoded, true)
+      if (!await this.#poll(() => heartbeats.areAllKnown, deadline)) return UNKNOWN_NODE
+    }
+    if (!sender.send(PRESENCE, encoded, true)) return false
+    const leftMs = Math.max(0, deadline - performance.now())
+    const silent = await this.confirmations.collect(id, heartbeats.peers.active, leftMs)
+    return silent.length === 0 || silent.join(', ')
+  }
+
+  /** Resolves with false at the deadline, or as soon as the broker is unavailable. */
+  async #poll (isDone: () => boolean, deadline: number): Promise<boolean> {
+    while (!isDone()) {
+      if (this.#bridge?.isDown === true || performance.now() >= deadline) return false
       await delay(DISCOVERY_POLL_MS)
     }
-    const body = { topic, id, reason: { ...reason, data: undefined } }
-    if (!pubsub.sender.send(PRESENCE, encodeRevocation(pubsub.node, body), true)) return false
-    const { active } = pubsub.heartbeats.peers
-    const silent = await this.confirmations.collect(id, active, deadline - performance.now())
-    return silent.length === 0 || silent
+    return true
   }
 
   /**
@@ -213,7 +230,7 @@ export class Endings {
 
 function keyOf (node: string, id: number): string { return `${node}.${id}` }
 
-function describeSilence (topic: string, nodes: readonly string[]): string {
-  return `These nodes have not confirmed the revocation of topic ${topic}: ${nodes.join(', ')}. ` +
+function describeSilence (topic: string, nodes: string): string {
+  return `These nodes have not confirmed the revocation of topic ${topic}: ${nodes}. ` +
     'Try again: each has crashed, is stalled, or is cut off from the broker'
 }

@@ -1,3 +1,4 @@
+import { MAX_TOPIC_LENGTH } from '../../handler/topic.ts'
 import { setNewest } from '../../maps.ts'
 
 const MAX_TOPICS = 10_000
@@ -7,20 +8,15 @@ const MAX_TOPICS = 10_000
  * ms of `performance.now()`.
  */
 export class RecentRevocations {
-  /** When this node last applied a revocation. */
-  latestAt: number | undefined
   /** Oldest first. */
   readonly #revokedAt = new Map<string, number>()
   /** Until then, any topic may have been revoked. */
   #unknownUntil = -Infinity
 
+  /** Adds a topic that was revoked, or on which a lost publication may have been a revocation. */
   add (topic: string): void {
-    this.latestAt = performance.now()
-    this.addPossible(topic)
-  }
-
-  /** Adds a topic on which a lost publication may have been a revocation. */
-  addPossible (topic: string): void {
+    // Only a foreign client of the broker sends such a name, which nothing can subscribe to.
+    if (topic.length > MAX_TOPIC_LENGTH) return
     if (this.#revokedAt.size === MAX_TOPICS && !this.#revokedAt.has(topic)) {
       const [oldest = 0] = this.#revokedAt.values()
       this.addUnknown(oldest)

@@ -1,8 +1,4 @@
-/**
- * The field `seq` of a heartbeat. `required` is the number of the latest earlier heartbeat that was
- * sent next to a publication, or 0. A receiver that lacks it may lack that publication too.
- */
-export type Sequence = readonly [number: number, required: number, requiredAgeSeconds: number]
+import type { Numbers } from './sequence.ts'
 
 interface Heartbeat {
   readonly number: number
@@ -24,7 +20,7 @@ export class Numbering {
   onPublished (): void { this.#hasPublished = true }
 
   /** @param send Sends a heartbeat, and resolves with true if the broker accepts it. */
-  send (send: (sequence: Sequence) => Promise<boolean>): void {
+  send (send: (numbers: Numbers) => Promise<boolean>): void {
     const heartbeat = { number: ++this.#count, sentAt: performance.now() }
     // A publication lies between two heartbeats, and its loss may have taken either with it.
     const required = this.#hasPublished ? this.#previous : this.#required
@@ -32,7 +28,7 @@ export class Numbering {
     this.#hasPublished = false
     this.#previous = heartbeat
     const ageMs = required === NONE ? 0 : heartbeat.sentAt - required.sentAt
-    void send([heartbeat.number, required.number, Math.floor(ageMs / 1000)]).then((isAccepted) => {
+    void send([heartbeat.number, required.number, Math.ceil(ageMs)]).then((isAccepted) => {
       if (isAccepted) this.#accepted = heartbeat
       else this.#forgetUnaccepted()
     })
@@ -43,9 +39,4 @@ export class Numbering {
     this.#previous = this.#accepted
     if (this.#required.number > this.#accepted.number) this.#required = this.#accepted
   }
-}
-
-export function isSequence (value: unknown): value is Sequence {
-  return Array.isArray(value) && value.length === 3 &&
-    value.every((count: unknown) => Number.isSafeInteger(count))
 }
