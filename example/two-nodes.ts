@@ -20,10 +20,7 @@ async function startNode (port: number): Promise<void> {
   const app = Fastify({ logger: { level: 'warn' }, routerOptions: { maxParamLength: 128 } })
   const shutDown = createShutdown(app)
   const engine = await openEngine(app, { ...process.env, PORT: '0' }, 2)
-  await app.register(websock, {
-    ...(engine === undefined ? {} : { engine }),
-    remoteGaps: true
-  })
+  await app.register(websock, engine === undefined ? {} : { engine })
   await app.register(rooms, { hasHistory: hasHistory(engine) })
   await app.register(chat)
   // The start page shows the timer above the chat.

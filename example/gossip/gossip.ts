@@ -75,6 +75,8 @@ export const gossip: FastifyPluginAsyncTypebox<GossipOptions> = async (app, opti
       },
       handleInvalid,
       handleInfo,
+      // Keeps the game connected after a broker outage. The protocol cannot replay messages.
+      handleGap () {},
       terminate: (_reason, session) => network.leave(session)
     }
   })

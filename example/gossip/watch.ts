@@ -50,6 +50,8 @@ export const watch: FastifyPluginAsyncTypebox<{ network: Network }> = async (app
       },
       // Never called: every message fails the schema, and closes the connection with 1008.
       handleIn () {},
+      // Keeps the page connected after a broker outage. The next refresh updates its games.
+      handleGap () {},
       handleInfo (info, shown, ws) {
         if (info.event === 'refresh') return ws.push(diff(shown, network, network.games))
         // A new game must appear before its first chat message.

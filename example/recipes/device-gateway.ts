@@ -60,6 +60,8 @@ export const deviceGateway: FastifyPluginAsyncTypebox<GatewayOptions> = async (a
       handlePresence (_diff, { deviceId }, ws) {
         replaceOlderConnections(deviceId, ws.id)
       },
+      // Keeps the device connected after a broker outage. Presence recovers automatically.
+      handleGap () {},
       on: {
         event: {
           // An uncaught error would close the connection, and drop the messages that are queued.

@@ -104,6 +104,8 @@ function buildRoute (games: ReadonlyMap<string, Game>) {
         return ws.push({ event: 'rejected', reason: error.message })
       },
       handleInfo: (_expired, _state, ws) => ws.stop('normal', [1000, 'the game is over']),
+      // The game is in this process, so a broker outage must not disconnect its players.
+      handleGap () {},
       terminate (_reason, state, ws) {
         // There is no state if `init` has rejected the connection.
         if (state?.mark !== undefined) {

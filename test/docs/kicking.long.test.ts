@@ -1,22 +1,85 @@
-import t from 'tap'
+// Runs the guide on kicking clients on two busy nodes, while a user sends without a pause.
+import type { FastifyRequest } from 'fastify'
+import t, { type Test } from 'tap'
+import { openClient, untilClosed } from '../example/helpers.ts'
 import { startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { startBusyNode } from '../helpers/busy-node.ts'
-import { connect } from '../helpers/client.ts'
 import { until } from '../helpers/until.ts'
 import { addGuide } from './kicking-guide.ts'
 
-const loginOf = () => ({ user: 'ann', session: 'first' })
-const sessions = { isActive: async () => true, endAll: async () => {} }
+const LOGGED_OUT = { code: 4401, reason: 'LOGGED_OUT' }
+const OPTIONS = { skip: skipWithout('redis-server'), timeout: 120_000 }
 
-void t.test('logOut succeeds on a busy node', { skip: skipWithout('redis-server') }, async (t) => {
-  const { port } = await startRedis(t)
-  let logOut!: (user: string) => Promise<void>
-  const near = await startBusyNode(t, port, (app) => { logOut = addGuide(app, loginOf, sessions) })
-  const far = await startBusyNode(t, port, (app) => addGuide(app, loginOf, sessions))
-  const ann = await connect(t, far.url('/ws'))
-  await until(() => near.app.websock.presence('user ann').length === 1)
+void t.test('no message is handled after logOut has resolved', OPTIONS, async (t) => {
+  const { near, far } = await startNodes(t)
+  const [ann, bob] = [await far.chatAs('ann'), await far.chatAs('bob')]
 
-  await t.resolves(logOut('ann'))
-  t.strictSame(await ann.closed, { code: 4401, reason: 'logged out' })
+  await near.logOut('ann')
+  const [ofAnn, ofBob] = [ann.handled.length, bob.handled.length]
+  t.strictSame(await untilClosed(ann.client), LOGGED_OUT)
+  await until(() => bob.handled.length > ofBob + 20)
+  t.equal(ann.handled.length, ofAnn)
+  t.strictSame([near.logs, far.logs], [[], []])
 })
+
+void t.test('logOut rejects while a node is cut off, and the user is closed', OPTIONS, async (t) => {
+  const { near, far } = await startNodes(t)
+  const [ann, bob] = [await far.chatAs('ann'), await far.chatAs('bob')]
+
+  far.link.disconnect()
+  await t.rejects(near.logOut('ann'), { code: 'FST_WEBSOCK_UNCONFIRMED' })
+  t.strictSame(await untilClosed(ann.client), LOGGED_OUT, 'before the broker is back')
+
+  far.link.reconnect()
+  await far.app.websock.engineReady()
+  await t.resolves(near.logOut('ann'))
+  const sent = bob.stopSending()
+  await until(() => bob.handled.length >= sent.length)
+  t.strictSame(bob.handled, sent, "another user's messages are all handled once")
+})
+
+async function startNodes (t: Test) {
+  const { port } = await startRedis(t)
+  const loggedOut = new Set<string>()
+  const sessions = {
+    isActive: async (session: string) => !loggedOut.has(session),
+    endAll: async (user: string) => { loggedOut.add(user) }
+  }
+  return { near: await startNode(t, port, sessions), far: await startNode(t, port, sessions) }
+}
+
+/** Serves the guide's route, with a `handleIn` that records the messages of each user. */
+async function startNode (t: Test, port: number, sessions: object) {
+  const handledByUser = new Map<string, number[]>()
+  function handleIn ({ data }: { data: unknown }, { user }: { user: string }): void {
+    handledByUser.get(user)!.push(Number(data))
+  }
+  let logOut!: (user: string) => Promise<void>
+  const node = await startBusyNode(t, port, (app) => {
+    const get = (path: string, { websocketHandler }: any) =>
+      app.get(path, { websocketHandler: { ...websocketHandler, handleIn } })
+    logOut = addGuide({ websock: app.websock, get }, loginOf, sessions)
+  })
+
+  async function chatAs (user: string) {
+    const handled: number[] = []
+    const sent: number[] = []
+    handledByUser.set(user, handled)
+    const client = openClient(t, node.url(`/ws?user=${user}`), { onDrop () {}, onLost () {} })
+    const timer = setInterval(() => client.send(sent.push(sent.length) - 1), 50)
+    function stopSending (): number[] {
+      clearInterval(timer)
+      return sent
+    }
+    t.teardown(stopSending)
+    await until(() => handled.length > 5)
+    return { client, handled, stopSending }
+  }
+  return { ...node, logOut, chatAs }
+}
+
+function loginOf ({ query }: FastifyRequest) {
+  const { user } = query as { user: string }
+  return { user, session: user }
+}

@@ -67,7 +67,7 @@ async function logOut (t: Test, office: Office): Promise<void> {
 
   const withOldCookie = await connectAs(t, office.links[1], user, cookie)
   for (const { client } of [...ownTabs, withOldCookie]) {
-    t.strictSame(await untilClosed(client), { code: 4401, reason: 'logged out' })
+    t.strictSame(await untilClosed(client), { code: 4401, reason: 'LOGGED_OUT' })
   }
   await checkChats(t, office)
   t.strictSame(office.tabs.flatMap(({ closeCodes }) => closeCodes), [])

@@ -35,7 +35,7 @@ export async function startNode (t: Teardown, deployment: Deployment): Promise<T
   const tutorial = loadModule(files.get('app.ts')!, files)
   const engine = redisEngine(createClient({ url: `redis://127.0.0.1:${redisPort}` }))
   const app: App = await tutorial.buildApp(
-    { ...await readChecklist(), engine, remoteGaps: true },
+    { ...await readChecklist(), engine },
     { level: 'error', stream: { write: (line: string) => errors.push(JSON.parse(line)) } }
   )
   t.teardown(() => app.close())
@@ -50,7 +50,6 @@ export async function startNode (t: Teardown, deployment: Deployment): Promise<T
   app.get('/ws', {
     schema: library === 'zod' ? zodSchema : cookieRoute.schema,
     websocketHandler: {
-      ...kicking,
       async init (args: unknown, ws: unknown) {
         const result = await cookieRoute.websocketHandler.init(args, ws)
         return result.type === 'stop' ? result : kicking.init(args, ws)

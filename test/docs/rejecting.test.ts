@@ -284,9 +284,17 @@ void t.test('an outside kick drops queued messages only of a connected client', 
   }), [1, 2])
 })
 
-void t.test('an info and a revocation drop no queued message', async (t) => {
+void t.test('an info, and a revocation of a subscription, drop no queued message', async (t) => {
   t.strictSame(await handledAfter(t, ({ ref }) => ref.post('banned')), [1, 2])
   t.strictSame(await handledAfter(t, ({ server }) => server.websock.revoke('board')), [1, 2])
+})
+
+void t.test('with ws.revokeOn, revoke drops the messages of a client that has left', async (t) => {
+  t.strictSame(await handledAfter(t, async (ws, leave) => {
+    ws.revokeOn('login ann')
+    await leave()
+    await ws.server.websock.revoke('login ann')
+  }), [1])
 })
 
 void t.test('setState(undefined) clears the state', async (t) => {

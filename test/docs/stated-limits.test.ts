@@ -101,7 +101,7 @@ void t.test('a connection that only tracks gets no handleGap', async (t) => {
     },
     handleIn: (message, _state, ws) => ws.push(message),
     handleGap: (_gap, _state, ws) => ws.push('gap')
-  }, {}, { websock: { engine, remoteGaps: true } })
+  }, {}, { websock: { engine } })
   const tracker = await connect(t, url('/'))
   const subscriber = await connect(t, url('/?subscribe'))
   await until(() => app.websock.ready())

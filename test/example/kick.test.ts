@@ -7,14 +7,12 @@ import {
   createNetwork, joinRoom, openClient, sendJson, startPlugin, untilClosed
 } from './helpers.ts'
 
-const BANNED = { code: 4001, reason: 'banned' }
+const BANNED = { code: 4403, reason: 'BANNED' }
 
 async function startNodes (t: Teardown, file: string, options: object) {
   const network = createNetwork()
-  const farEngine = network.createEngine()
-  const near = await startPlugin(t, file, { options, websock: { engine: network.createEngine() } })
-  const far = await startPlugin(t, file, { options, websock: { engine: farEngine } })
-  return { network, farEngine, near, far }
+  const start = () => startPlugin(t, file, { options, websock: { engine: network.createEngine() } })
+  return { network, near: await start(), far: await start() }
 }
 
 async function startKick (t: Teardown, bans: object = new Set()) {
@@ -22,17 +20,18 @@ async function startKick (t: Teardown, bans: object = new Set()) {
   return {
     ...nodes,
     ban: (user: string) => sendJson(nodes.near.http(`/bans/${user}`), 'PUT'),
-    untilPresent: (count: number) =>
-      until(() => nodes.near.app.websock.presence('user ann').length === count)
+    // An admitted connection has two subscriptions: its user's topic, and the lobby.
+    untilAdmitted: (count: number) => until(() => [nodes.near, nodes.far]
+      .reduce((sum, { app }) => sum + app.websock.stats().subscriptions, 0) === 2 * count)
   }
 }
 
 void t.test("a ban closes the user's connections on all nodes, and no others", async (t) => {
-  const { near, far, ban, untilPresent } = await startKick(t)
+  const { near, far, ban, untilAdmitted } = await startKick(t)
   const phone = await connect(t, near.url('/ws/app?user=ann'))
   const laptop = await connect(t, far.url('/ws/app?user=ann'))
   await connect(t, far.url('/ws/app?user=bob'))
-  await untilPresent(2)
+  await untilAdmitted(3)
 
   t.equal((await ban('ann')).status, 204)
   t.strictSame([await phone.closed, await laptop.closed], [BANNED, BANNED])
@@ -40,17 +39,17 @@ void t.test("a ban closes the user's connections on all nodes, and no others", a
 })
 
 void t.test('a ban stops a client that was offline at the time', async (t) => {
-  const { far, ban, untilPresent } = await startKick(t)
+  const { far, ban, untilAdmitted } = await startKick(t)
   const proxy = await startProxy(t, far.port)
   const ann = openClient(t, `ws://127.0.0.1:${proxy.port}/ws/app?user=ann`)
-  await untilPresent(1)
+  await untilAdmitted(1)
   proxy.disconnect()
   await ban('ann')
   proxy.reconnect()
   t.strictSame(await untilClosed(ann), BANNED)
 })
 
-void t.test('a ban reaches a connection whose check is still running', async (t) => {
+void t.test('a ban closes a connection without waiting for its check', async (t) => {
   const checking = gate()
   const database = gate()
   const has = async () => {
@@ -62,29 +61,19 @@ void t.test('a ban reaches a connection whose check is still running', async (t)
   const ann = await connect(t, far.url('/ws/app?user=ann'))
   await checking.opened
   await ban('ann')
-  database.open()
-  t.strictSame(await ann.closed, BANNED)
-})
-
-void t.test('a ban does not wait for the check of a connection that it has found', async (t) => {
-  const database = gate()
-  const has = () => database.opened.then(() => false)
-  const { far, ban, untilPresent } = await startKick(t, { has, add () {} })
-  const ann = await connect(t, far.url('/ws/app?user=ann'))
-  await untilPresent(1)
-  await ban('ann')
   t.strictSame(await ann.closed, BANNED)
   database.open()
 })
 
-void t.test('a ban takes effect when a node reconnects to its broker', async (t) => {
-  const { network, farEngine, far, ban, untilPresent } = await startKick(t)
-  const ann = await connect(t, far.url('/ws/app?user=ann'))
-  await untilPresent(1)
-  network.goDown(farEngine)
-  await ban('ann')
-  network.goUp(farEngine)
-  t.strictSame(await ann.closed, BANNED)
+void t.test('a ban without the broker gets 503, and takes effect after the outage', async (t) => {
+  const { network, far, ban, untilAdmitted } = await startKick(t)
+  const ann = openClient(t, far.url('/ws/app?user=ann'))
+  await untilAdmitted(1)
+  network.goDown()
+  t.equal((await ban('ann')).status, 503)
+  network.goUp()
+  t.strictSame(await untilClosed(ann), BANNED)
+  t.equal((await ban('ann')).status, 204)
 })
 
 void t.test('a banned user cannot write by closing before the ban is handled', async (t) => {
@@ -115,19 +104,6 @@ void t.test('a banned user cannot write by closing before the ban is handled', a
   t.strictSame(await bob.nextJson(), { user: 'cid', text: 'allowed' })
 })
 
-void t.test('a banned user cannot write on a node that has lost its broker', async (t) => {
-  const { network, farEngine, far, ban, untilPresent } = await startKick(t)
-  const bob = await connect(t, far.url('/ws/app?user=bob'))
-  const ann = await connect(t, far.url('/ws/app?user=ann'))
-  await untilPresent(1)
-  network.goDown(farEngine)
-  await ban('ann')
-  ann.send({ text: 'forbidden' })
-
-  t.strictSame(await Promise.race([ann.closed, bob.nextJson()]), BANNED)
-  network.goUp(farEngine)
-})
-
 void t.test('a connection is closed with 1011 if the ban cannot be checked', async (t) => {
   const { far } = await startKick(t, { has: () => Promise.reject(new Error('database down')) })
   const ann = await connect(t, far.url('/ws/app?user=ann'))
@@ -155,11 +131,11 @@ void t.test('ending a room ends its joins on all nodes, and keeps other rooms', 
 })
 
 void t.test('a room that has ended during a broker outage rejects the rejoin', async (t) => {
-  const { network, farEngine, near, far } = await startRooms(t)
+  const { network, near, far } = await startRooms(t)
   const room = await joinRoom(openClient(t, far.url('/ws/meetings')), { room: 'a' })
-  network.goDown(farEngine)
-  await sendJson(near.http('/rooms/a'), 'DELETE')
-  network.goUp(farEngine)
+  network.goDown()
+  t.equal((await sendJson(near.http('/rooms/a'), 'DELETE')).status, 503)
+  network.goUp()
   await until(() => room.errors.length === 1)
   t.match(room.errors[0], { statusCode: 410 })
 })

@@ -29,6 +29,7 @@ for (const { direction, from, to } of loadDirections(t)) {
 
 async function startNode (t: Test, library: ServerLibrary, network: MemoryNetwork) {
   const engine = network.createEngine()
+  // The baseline needs `remoteGaps`.
   const { app, problems } = await createNode(t, library, { engine, remoteGaps: true })
   const watch = library.createProcedure().join({
     message: library.typed<string>(),
