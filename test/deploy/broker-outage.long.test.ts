@@ -36,6 +36,9 @@ for (const [name, fault] of Object.entries(FAULTS)) {
     const reader = await open()
     t.equal(brief(await reader.enter('subscribe', 'news')), 'news ok')
     t.equal(brief(await reader.enter('follow', 'chat')), 'chat ok')
+    const member = await open()
+    t.equal(brief(await member.enter('member', 'member')), 'member ok')
+    const user = await connect(t, node.url('/login'))
 
     await fault(redis)
     await until(() => websock.stats().engine?.connected === false)
@@ -73,6 +76,13 @@ for (const [name, fault] of Object.entries(FAULTS)) {
       })
     }
 
+    void t.test('what depends on revocations ends, and so does a new connection', async (t) => {
+      t.hasStrict(await member.next(), { $ended: 'member', error: { statusCode: 503 } })
+      t.strictSame(await user.closed, BROKER_AWAY)
+      const later = await connect(t, node.url('/login'))
+      t.strictSame(await later.closed, BROKER_AWAY)
+    })
+
     void t.test('ws.follow succeeds for a topic that the node has cached', async (t) => {
       const client = await connect(t, node.url('/follow'))
       t.strictSame(await client.askJson('"chat"'), MESSAGE)
@@ -109,6 +119,7 @@ function addRoutes (app: App): void {
     subscribe: procedure.join({ message, handler: (_input, call) => call.subscribe('news') }),
     follow: procedure.join({ message, handler: (_input, call) => call.follow(CHAT) }),
     revokeOn: procedure.join({ handler: (_input, call) => call.revokeOn('user') }),
+    member: procedure.join({ handler: (_input, call) => call.revokeOn('member') }),
     track: procedure.join({ handler: (_input, call) => call.track('online', 'ann') }),
     watch: procedure.stream({
       async * handler (_input, call) {
@@ -118,6 +129,7 @@ function addRoutes (app: App): void {
     })
   }
   app.get('/', { websocketHandler: { procedures } } as never)
+  app.get('/login', { websocketHandler: { init (_args, ws) { ws.revokeOn('login ann') } } })
   app.get('/append', {
     websocketHandler: {
       async handleIn (_message, _state, ws) {

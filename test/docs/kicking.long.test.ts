@@ -23,16 +23,18 @@ void t.test('no message is handled after logOut has resolved', OPTIONS, async (t
   t.strictSame([near.logs, far.logs], [[], []])
 })
 
-void t.test('logOut rejects while a node is cut off, and the user is closed', OPTIONS, async (t) => {
+void t.test('a node without its broker fails closed, and logOut rejects', OPTIONS, async (t) => {
   const { near, far } = await startNodes(t)
   const [ann, bob] = [await far.chatAs('ann'), await far.chatAs('bob')]
 
   far.link.disconnect()
   await t.rejects(near.logOut('ann'), { code: 'FST_WEBSOCK_UNCONFIRMED' })
-  t.strictSame(await untilClosed(ann.client), LOGGED_OUT, 'before the broker is back')
+  await until(() => ann.closeCodes.includes(1013))
+  const ofAnn = ann.handled.length
 
   far.link.reconnect()
-  await far.app.websock.engineReady()
+  t.strictSame(await untilClosed(ann.client), LOGGED_OUT)
+  t.equal(ann.handled.length, ofAnn)
   await t.resolves(near.logOut('ann'))
   const sent = bob.stopSending()
   await until(() => bob.handled.length >= sent.length)
@@ -67,6 +69,8 @@ async function startNode (t: Test, port: number, sessions: object) {
     const sent: number[] = []
     handledByUser.set(user, handled)
     const client = openClient(t, node.url(`/ws?user=${user}`), { onDrop () {}, onLost () {} })
+    const closeCodes: unknown[] = []
+    client.subscribe((state) => { if ('code' in state) closeCodes.push(state.code) })
     const timer = setInterval(() => client.send(sent.push(sent.length) - 1), 50)
     function stopSending (): number[] {
       clearInterval(timer)
@@ -74,7 +78,7 @@ async function startNode (t: Test, port: number, sessions: object) {
     }
     t.teardown(stopSending)
     await until(() => handled.length > 5)
-    return { client, handled, stopSending }
+    return { client, handled, closeCodes, stopSending }
   }
   return { ...node, logOut, chatAs }
 }
