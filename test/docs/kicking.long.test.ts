@@ -9,9 +9,9 @@ import { until } from '../helpers/until.ts'
 import { addGuide } from './kicking-guide.ts'
 
 const LOGGED_OUT = { code: 4401, reason: 'LOGGED_OUT' }
-const OPTIONS = { skip: skipWithout('redis-server'), timeout: 120_000 }
+const skip = skipWithout('redis-server')
 
-void t.test('no message is handled after logOut has resolved', OPTIONS, async (t) => {
+void t.test('no message is handled after logOut has resolved', { skip }, async (t) => {
   const { near, far } = await startNodes(t)
   const [ann, bob] = [await far.chatAs('ann'), await far.chatAs('bob')]
 
@@ -23,7 +23,7 @@ void t.test('no message is handled after logOut has resolved', OPTIONS, async (t
   t.strictSame([near.logs, far.logs], [[], []])
 })
 
-void t.test('a node without its broker fails closed, and logOut rejects', OPTIONS, async (t) => {
+void t.test('a node without its broker fails closed, and logOut rejects', { skip }, async (t) => {
   const { near, far } = await startNodes(t)
   const [ann, bob] = [await far.chatAs('ann'), await far.chatAs('bob')]
 
