@@ -50,8 +50,8 @@ test('a subscription waits 3 s for a silent process, and gets a gap later', asyn
   socket.pause()
   t.equal(await clock.runUntilSettled(subscriber.engine.subscribe('sports')), 3_000)
   socket.resume()
-  await until(() => subscriber.turns.length > 1, 'the gap')
-  t.strictSame(subscriber.turns, ['up', 'down', 'up'])
+  await until(() => subscriber.droppedTopics.length > 0, 'the gap')
+  t.strictSame([subscriber.droppedTopics, subscriber.turns], [['sports'], ['up']])
 })
 
 test('a publisher buffers 32 MiB for an unresponsive process, and continues', async (t, clock) => {

@@ -138,6 +138,25 @@ void t.test('a cluster client reconnects', { skip }, async (t) => {
 
 type Node = Awaited<ReturnType<typeof startNode>>
 
+void t.test('ioredis 5 with a wrong password does not replace its copies in a loop', { skip },
+  async (t) => {
+    const { port } = await startRedis(t)
+    const admin = new Redis5({ host, port })
+    t.teardown(() => admin.disconnect())
+    await admin.config('SET', 'requirepass', 'right')
+    const client = new Redis5({ host, port, lazyConnect, password: 'wrong' })
+    const copiedAt: number[] = []
+    const duplicate = client.duplicate.bind(client)
+    client.duplicate = (options) => {
+      copiedAt.push(performance.now())
+      return duplicate(options)
+    }
+    await startNode(t, client)
+    await until(() => copiedAt.length >= 6, 'three attempts')
+    // Two pauses of a second lie between them. A busy machine can only make that longer.
+    t.ok(copiedAt[5]! - copiedAt[0]! > 1_000)
+  })
+
 async function startNode (t: Test, client: Client) {
   const { app, logs } = await startServer(t, () => {}, { websock: { engine: redisEngine(client) } })
   return { logs, isConnected: () => app.websock.stats().engine?.connected === true }

@@ -1,6 +1,8 @@
 import { once } from 'node:events'
 import { get } from 'node:http'
+import websock from '../../src/index.ts'
 import { PRESENCE, type Kind } from '../../src/server/pubsub/broker/envelope.ts'
+import { buildApp } from '../helpers/server.ts'
 import { gate } from '../helpers/until.ts'
 import { ALL, NONE } from './faulty-link.ts'
 import { clusterTest } from './memory-cluster.ts'
@@ -139,6 +141,32 @@ clusterTest('revoke does not wait for a node without WebSocket routes', {}, asyn
   t.equal(await cluster.time(revoked), 0)
   await t.resolves(revoked)
 })
+
+clusterTest('revoke does not wait for a job that has routes', {}, async (t, cluster) => {
+  const link = cluster.createLink()
+  const { app } = buildApp(t)
+  await app.register(websock, { engine: link.engine })
+  await app.get('/', { websocketHandler: {} }).ready()
+  const { writer } = await cluster.startTwo()
+  link.disconnect()
+  await t.resolves(cluster.finish(writer.websock.revoke('ann')))
+})
+
+clusterTest('a job waits for a stalled node that only the others have heard', {},
+  async (t, cluster) => {
+    const { reader } = await cluster.startTwo()
+    const ann = await cluster.open(reader, 'plain', ANN)
+    await cluster.pass(1_000)
+    reader.link.stall()
+    const job = await cluster.addJob()
+    await t.rejects(cluster.finish(job.websock.revoke('bob')), /only other nodes have heard/)
+
+    const revoked = job.websock.revoke('ann')
+    await cluster.pass(2_000)
+    reader.link.release()
+    await cluster.finish(revoked)
+    t.strictSame(ann.ends, [REVOKED])
+  })
 
 clusterTest('revoke does not wait for a node of 1.2.2', {}, async (t, cluster) => {
   const { writer } = await cluster.startTwo()
@@ -314,7 +342,7 @@ for (const [kind, body] of [
   ['end', { id: 1, reason: 'BANNED' }]
 ] as const) {
   clusterTest(`drops a malformed ${kind}: ${JSON.stringify(body)}`, {}, async (t, cluster) => {
-    const node = await cluster.add()
+    const { reader: node } = await cluster.startTwo()
     const ann = await cluster.open(node, 'plain', ANN)
     const channels = { revocation: PRESENCE, confirmation: `n:${node.link.node}`, end: 't:ann' }
     t.ok(node.link.channels.has(channels[kind]))
@@ -328,7 +356,7 @@ for (const [kind, body] of [
 }
 
 clusterTest('a revocation with invalid fields in its reason still acts', {}, async (t, cluster) => {
-  const node = await cluster.add()
+  const { reader: node } = await cluster.startTwo()
   const ann = await cluster.open(node, 'plain', ANN)
   const body = { topic: 'ann', id: 1, reason: { statusCode: 99_999, code: 7 } }
   node.link.deliver(PRESENCE, encode('revocation', 'other', body))

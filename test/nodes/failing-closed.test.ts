@@ -25,7 +25,7 @@ clusterTest('after 5 s without the broker, only what has revokeOn ends', { log: 
     t.strictSame(listEnds(), [undefined, undefined, undefined])
     await cluster.pass(1_001)
     t.strictSame(listEnds(), [BROKER_AWAY, 503, 503])
-    t.strictSame(cluster.shop.events, ['terminate shutdown'])
+    t.strictSame(cluster.shop.events, ['handleDrain', 'terminate shutdown'])
 
     await cluster.settle()
     for (const { isOpen, error } of others) t.strictSame([isOpen, error], [true, undefined])

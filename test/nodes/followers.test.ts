@@ -41,28 +41,43 @@ for (const where of ['reader', 'writer'] as const) {
       t.strictSame(describe(), RELOADED)
       t.equal(join.error?.statusCode, 503)
     })
+}
 
-  clusterTest(`with history, a revocation lost in an outage of the ${where} is a gap`,
+for (const [what, cut, ms] of [
+  ['the writer', ['writer'], 1_000],
+  ['both nodes', ['reader', 'writer'], 1_000],
+  ['the reader that outlasts the wait for it', ['reader'], 17_000]
+] as const) {
+  clusterTest(`with history, a revocation lost in an outage of ${what} is a gap`,
     { log: true }, async (t, cluster) => {
       const nodes = await cluster.startTwo()
       const { join, describe } = await follow(cluster, nodes.reader)
-      nodes[where].link.disconnect()
-      await cluster.pass(100)
+      for (const where of cut) nodes[where].link.disconnect()
+      await cluster.pass(ms)
       cluster.shop.price++
       void nodes.writer.websock.revoke('room')
-      await cluster.pass(1_000)
-      nodes[where].link.reconnect()
+      await cluster.pass(100)
+      for (const where of cut) nodes[where].link.reconnect()
       await cluster.settle()
       t.strictSame(describe(), RELOADED)
       t.equal(join.error?.statusCode, 503)
     })
 }
 
-clusterTest('with history, an outage without a revocation is only replayed', { log: true },
+clusterTest('a revocation with 503 makes a follower follow again', { log: true },
   async (t, cluster) => {
     const { writer, reader } = await cluster.startTwo()
-    await cluster.finish(writer.websock.revoke('before the outage'))
-    await cluster.pass(100)
+    const page = await cluster.open(reader, 'ignoring', ROOM)
+    await cluster.finish(writer.websock.revoke('room', { statusCode: 503 }))
+    await cluster.settle()
+    await cluster.finish(writer.websock.broadcast(kept('room'), { price: 7 }))
+    await cluster.settle()
+    t.strictSame([page.ends, page.price], [[MISSED], 7])
+  })
+
+clusterTest('with history, a short outage is only replayed', { log: true },
+  async (t, cluster) => {
+    const { writer, reader } = await cluster.startTwo()
     const { describe } = await follow(cluster, reader)
     await cluster.pass(2_000)
     reader.link.disconnect()

@@ -33,7 +33,7 @@ for (const where of ['reader', 'writer'] as const) {
         { ends: [], prices: [0] },
         { ends: [], prices: [0] }
       ])
-      t.strictSame(cluster.shop.events, ['terminate shutdown'])
+      t.strictSame(cluster.shop.events, ['handleDrain', 'terminate shutdown'])
       t.strictSame(nodes.reader.logs.filter(({ msg }) => /remoteGaps/.test(msg)), [])
     })
 
@@ -182,10 +182,9 @@ for (const reportsLosses of [true, false]) {
     { reportsLosses, log: true }, async (t, cluster) => {
       const { writer, reader } = await cluster.startTwo()
       const query = { ...PRICE, revokeOn: 'ann', follow: 'room' }
-      await cluster.finish(writer.websock.revoke('bob'))
-      await cluster.pass(1_000)
       const staying = await cluster.open(reader, 'plain', query)
       const fresh = await cluster.add()
+      await cluster.pass(10)
       const early = await cluster.open(fresh, 'plain', query)
       cluster.shop.raisePrice(writer)
       await cluster.finish(writer.app.close())
@@ -197,26 +196,34 @@ for (const reportsLosses of [true, false]) {
     })
 }
 
-for (const isRevoked of [true, false]) {
-  const title = isRevoked
-    ? 'a client is checked again after a revocation that preceded the broker connection'
-    : 'a client that precedes the broker connection stays connected'
-  clusterTest(title, {}, async (t, cluster) => {
-    const { writer } = await cluster.startTwo()
+clusterTest('a client that precedes the broker connection is checked again', {},
+  async (t, cluster) => {
     const link = cluster.createLink()
     link.stall()
     const fresh = await cluster.add({}, link)
     const ann = await cluster.open(fresh, 'plain', { revokeOn: 'ann' })
+    const subscriber = await cluster.open(fresh, 'plain', {})
     const { opened: checked, open: finishCheck } = gate()
     cluster.shop.afterCheck = () => checked
     const checking = cluster.dial(fresh, 'plain', { revokeOn: 'ann' })
-    await cluster.pass(100)
-    if (isRevoked) await cluster.finish(writer.websock.revoke('ann'))
     await cluster.pass(100)
     link.release()
     await cluster.pass(100)
     finishCheck()
     await cluster.settle()
-    t.strictSame([ann.ends, checking.ends], isRevoked ? [[MISSED], [CHECK_AGAIN]] : [[], []])
+    t.strictSame([ann.ends, checking.ends, subscriber.ends], [[MISSED], [CHECK_AGAIN], []])
   })
-}
+
+clusterTest('handleDrain can resume a paused connection before its close', {},
+  async (t, cluster) => {
+    const { reader } = await cluster.startTwo()
+    const client = await cluster.openPlain(reader, 'plain', PRICE)
+    const [ws] = cluster.shop.connections
+    ws!.pause()
+    cluster.shop.onDrain = () => ws!.resume()
+    for (const n of [1, 2, 3]) client.send({ n })
+    reader.link.disconnect()
+    reader.link.reconnect()
+    await cluster.settle()
+    t.strictSame([client.end, cluster.shop.handled], [MISSED, [1, 2, 3]])
+  })

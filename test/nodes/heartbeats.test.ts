@@ -49,7 +49,7 @@ for (const ms of [0, 3_000, 20_000]) {
       t.strictSame([page.prices, countBrokerLosses(reader)], [[0, 1], 0], 'not while it lasts')
 
       writer.link.losesSent = NONE
-      t.ok(await cluster.until(() => page.price === 2) <= 1_000, 'with the next heartbeat')
+      t.ok(await cluster.until(() => page.price === 2) <= 2_500, '1.5 s after the next heartbeat')
       t.strictSame(await outcome(), GAP)
       t.strictSame([page.prices, page.ends, listenerGaps], [[0, 1, 2], [], 1])
       t.strictSame(calls.map(({ error }) => error?.statusCode), [503, 503])
@@ -290,7 +290,7 @@ clusterTest('a busy node sends an extra heartbeat every 100 ms', SILENT, async (
 
 clusterTest('with 50 other nodes, that interval is 200 ms', SILENT, async (t, cluster) => {
   const { writer } = await start(cluster)
-  const beat = { type: 'beat', version: 0, size: 0, bytes: 0, hello: false, seq: [1, 0, 0] }
+  const beat = { type: 'beat', version: 0, size: 0, bytes: 0, hello: false, seq: [1, 0, 0, 1] }
   for (let node = 10; node < 59; node++) {
     writer.link.deliver(PRESENCE, Buffer.from(`\x01\x03\x00\x02${node}\x00${JSON.stringify(beat)}`))
   }
@@ -302,3 +302,27 @@ clusterTest('with reportsLosses, a busy node sends no extra heartbeat', {}, asyn
   const { writer } = await start(cluster)
   t.equal(await countWhileBusy(cluster, writer), 1)
 })
+
+clusterTest('one lost route with several senders costs one reconnect', SILENT,
+  async (t, cluster) => {
+    const { writer, reader, outcome } = await start(cluster)
+    const other = await cluster.add()
+    await cluster.pass(4_700)
+    reader.link.losesReceived = ALL
+    for (const sender of [writer, other]) cluster.shop.raisePrice(sender)
+    await cluster.pass(2_000)
+    reader.link.losesReceived = NONE
+    t.strictSame((await outcome()).ends, [MISSED])
+  })
+
+for (const [ageMs, losses] of [[4_900, 0], [4_700, 1]] as const) {
+  clusterTest(`4.8 s after the start, missing a heartbeat of ${ageMs} ms ago is ${losses} losses`,
+    SILENT, async (t, cluster) => {
+      const fresh = await cluster.add()
+      await cluster.pass(4_800)
+      const seq = [10, 9, ageMs, 1]
+      const beat = { type: 'beat', version: 0, size: 0, bytes: 0, hello: false, seq }
+      fresh.link.deliver(PRESENCE, Buffer.from(`\x01\x03\x00\x04late\x00${JSON.stringify(beat)}`))
+      t.equal(countBrokerLosses(fresh), losses)
+    })
+}

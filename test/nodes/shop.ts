@@ -39,6 +39,8 @@ export class Shop {
   readonly connections: Context[] = []
   /** Runs in the hook, after its check. */
   afterCheck: () => unknown = () => {}
+  /** Runs in `handleDrain`. */
+  onDrain: () => void = () => {}
   /** What the handler does for a job. */
   work: (job: Job) => unknown = () => {}
 
@@ -113,7 +115,10 @@ function createHandler (shop: Shop) {
       await shop.work(job)
     },
     handleInfo () { shop.events.push('handleInfo') },
-    handleDrain () { shop.events.push('handleDrain') },
+    handleDrain () {
+      shop.events.push('handleDrain')
+      shop.onDrain()
+    },
     terminate ({ type }: { type: string }) { shop.events.push(`terminate ${type}`) }
   }
 }

@@ -145,7 +145,7 @@ test('delivers locally during an outage, and reports a gap afterwards', async (t
   network.goUp()
   // No lost publication arrives.
   for (const client of [a, b, c]) t.equal(await client.next(), 'gap')
-  t.strictSame(gaps, [1_800], 'since the last publication that arrived, 300 ms before the outage')
+  t.strictSame(gaps, [1_500])
   await ready(clock, one, two)
   websock.publish('r', 'again')
   websock.publish('while it was gone', 'there, too')

@@ -27,7 +27,7 @@ export interface EndingsOwner {
   }
   readonly subscriptions: { end (topic: string, reason: Error | undefined): void }
   readonly kept: { flush (topic: KeptTopic): Promise<boolean> | undefined }
-  followersOf (name: string): Iterable<{ unfollow (name: string): void }>
+  followersOf (name: string): Iterable<{ endFollowing (name: string, reason: Error): void }>
 }
 
 interface Revocation {
@@ -65,6 +65,8 @@ export class Endings {
   /** The revocations of other nodes, by node and id. */
   readonly #applied = new Map<string, true>()
   #lastId = 0
+  /** Shared, because a job may revoke thousands of topics while it starts. */
+  #nextPoll: Promise<void> | undefined
 
   constructor (pubsub: EndingsOwner, bridge: Bridge | undefined) {
     this.#pubsub = pubsub
@@ -132,7 +134,7 @@ export class Endings {
   async #poll (isDone: () => boolean, deadline: number): Promise<boolean> {
     while (!isDone()) {
       if (this.#bridge?.isDown === true || performance.now() >= deadline) return false
-      await delay(DISCOVERY_POLL_MS)
+      await (this.#nextPoll ??= delay(DISCOVERY_POLL_MS).then(() => { this.#nextPoll = undefined }))
     }
     return true
   }
@@ -224,7 +226,7 @@ export class Endings {
     this.recent.add(topic)
     subscriptions.end(topic, error)
     subscriptions.end(endTopicOf(topic), error)
-    for (const follower of this.#pubsub.followersOf(topic)) follower.unfollow(topic)
+    for (const follower of this.#pubsub.followersOf(topic)) follower.endFollowing(topic, error)
   }
 }
 
