@@ -153,8 +153,8 @@ void t.test('ioredis 5 with a wrong password does not replace its copies in a lo
     }
     await startNode(t, client)
     await until(() => copiedAt.length >= 6, 'three attempts')
-    // Two pauses of a second lie between them. A busy machine can only make that longer.
-    t.ok(copiedAt[5]! - copiedAt[0]! > 1_000)
+    // Two pauses of 500 ms lie between them. A busy machine can only make that longer.
+    t.ok(copiedAt[5]! - copiedAt[0]! > 900)
   })
 
 async function startNode (t: Test, client: Client) {

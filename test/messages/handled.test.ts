@@ -146,4 +146,3 @@ void t.test('`on` dispatches on numbers and booleans', async (t) => {
     }
   }
 })
-
