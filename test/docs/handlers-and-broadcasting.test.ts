@@ -4,7 +4,7 @@ import { Type } from 'typebox'
 import { connect, type Client } from '../helpers/client.ts'
 import { connectManually } from '../helpers/manual-link.ts'
 import { text } from '../helpers/raw.ts'
-import { startRoute, startServer, startUntyped, type Teardown } from '../helpers/server.ts'
+import { startRoute, startServer, type Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 import { test } from '../pubsub/frozen-clock.ts'
 import { FROZEN_DATE, runBlock, startBlock } from './run-block.ts'
@@ -77,23 +77,6 @@ void t.test('a callback can modify the state in place', async (t) => {
   })
   const client = await connect(t, url('/'))
   t.strictSame([await client.ask('one'), await client.ask('two')], ['1', '2'])
-})
-
-void t.test('an info schema does not validate the infos of its own node', async (t) => {
-  const { app, url } = await startUntyped(t, {
-    schema: { websocket: { info: { type: 'integer' } } },
-    websocketHandler: {
-      init (_args, ws) {
-        ws.subscribe('news')
-        ws.post('posted')
-      },
-      handleInfo: (info: string, _state: unknown, ws: any) => ws.push(info)
-    }
-  })
-  const client = await connect(t, url('/'))
-  t.equal(await client.next(), 'posted')
-  app.websock.publish('news', 'published')
-  t.equal(await client.next(), 'published')
 })
 
 void t.test('messages and infos keep their order, but a message overtakes an info', async (t) => {

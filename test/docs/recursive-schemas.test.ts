@@ -1,5 +1,4 @@
 // Runs the manual's advice on recursive schemas with the printed security checklist.
-import { validatorCompiler } from 'fastify-type-provider-zod'
 import t, { type Test } from 'tap'
 import { WebSocket } from 'ws'
 import { z } from 'zod'
@@ -32,38 +31,38 @@ function quotesAround (node: object, quotes: number): object {
   return quotes === 0 ? node : { type: 'quote', children: [quotesAround(node, quotes - 1)] }
 }
 
-/** Starts a zod app, and records the values that its schemas validate. */
-async function startApp (t: Test, addRoutes: (app: App) => unknown) {
+/** Returns a schema that records each value before it validates it. */
+type Watch = (schema: z.ZodType) => z.ZodType
+
+/** Starts an app, and records the values that its schemas validate. */
+async function startApp (t: Test, addRoutes: (app: App, watch: Watch) => unknown) {
   const validated: unknown[] = []
-  const server = await startServer(t, (app) => {
-    app.setValidatorCompiler((route) => {
-      const validate = validatorCompiler(route as never)
-      return (value) => {
-        validated.push(value)
-        return validate(value)
-      }
-    })
-    return addRoutes(app)
-  }, { websock: await readChecklist() })
-  // The plugin probes the validator at startup.
-  validated.length = 0
+  const record = (value: unknown): unknown => {
+    validated.push(value)
+    return value
+  }
+  const watch: Watch = (schema) => z.preprocess(record, schema)
+  const server =
+    await startServer(t, (app) => addRoutes(app, watch), { websock: await readChecklist() })
   return { ...server, validated }
 }
 
-function addComments (app: App): void {
+function addComments (app: App, watch: Watch): void {
+  const input = watch(Comment)
   addUntyped(app, {
     '/comments': {
-      schema: { websocket: { receive: Comment } },
+      schema: { websocket: { receive: input } },
       websocketHandler: {
-        procedures: { save: procedure.mutation({ input: Comment, handler: () => 'saved' }) },
+        procedures: { save: procedure.mutation({ input, handler: () => 'saved' }) },
         handleIn: (_thread, _state, ws) => ws.push('saved')
       }
     }
   })
 }
 
-function addPrintedRoute (app: App): Promise<void> {
-  return runBlock('reference/schemas', 'get replies', { app, closeCodes, procedure, z })
+function addPrintedRoute (app: App, watch: Watch): Promise<void> {
+  const query = (given: any) => procedure.query({ ...given, input: watch(given.input) })
+  return runBlock('reference/schemas', 'get replies', { app, closeCodes, procedure: { query }, z })
 }
 
 async function startWithSmallHeap (t: Test) {

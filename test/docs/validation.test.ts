@@ -1,102 +1,19 @@
 import { TypeBoxValidatorCompiler } from '@fastify/type-provider-typebox'
-import { type } from 'arktype'
 import { transformSync } from 'esbuild'
 import * as zodProvider from 'fastify-type-provider-zod'
 import t, { type Test } from 'tap'
 import { Type } from 'typebox'
-import * as v from 'valibot'
 import { WebSocket } from 'ws'
 import { z } from 'zod'
 import { connect as connectClient, createApi } from '../../src/client/index.ts'
-import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { connect, refused } from '../helpers/client.ts'
 import { addUntyped, startServer, startUntyped } from '../helpers/server.ts'
 import { gate } from '../helpers/until.ts'
 import { outcomeOf, serve } from '../procedures/libraries.ts'
 import { brief, procedure, start } from '../procedures/server.ts'
-import { namedBlocksOf, readPage } from './pages.ts'
+import { readPage } from './pages.ts'
 
 const echo = (input: unknown): unknown => input
-
-/** Runs the guide's `compilers.ts`, and returns its exports. */
-function loadCompilers (): any {
-  const blocks = namedBlocksOf(readPage('docs/guides/schema-libraries.md'))
-  const source = blocks.find(({ name }) => name === 'compilers.ts')?.text ?? ''
-  const { code } = transformSync(source, { loader: 'ts', format: 'cjs' })
-  const module = { exports: {} }
-  // eslint-disable-next-line no-new-func -- the code is that of the guide
-  new Function('module', code)(module)
-  return module.exports
-}
-
-const { validatorCompiler, serializerCompiler } = loadCompilers()
-
-const USERS = {
-  zod: z.object({ name: z.string() }),
-  valibot: v.object({ name: v.string() }),
-  ArkType: type({ name: 'string' }).onDeepUndeclaredKey('delete')
-}
-
-for (const [library, User] of Object.entries(USERS)) {
-  void t.test(`the compilers validate and strip a procedure with ${library}`, async (t) => {
-    const { api, logs } = await serve(t, validatorCompiler, {
-      echo: procedure.query({ input: User, handler: echo }),
-      me: procedure.query({ output: User, handler: () => ({ name: 'ann', hash: 'secret' }) })
-    })
-    t.strictSame(await api.echo({ name: 'ann', isAdmin: true }), { name: 'ann' })
-    t.match(await outcomeOf(api.echo({ name: 1 })), {
-      statusCode: 400, issues: [{ path: ['name'] }]
-    })
-    t.strictSame(await api.me(), { name: 'ann' })
-    t.strictSame(logs, [])
-  })
-
-  void t.test(`the compilers validate and strip messages with ${library}`, async (t) => {
-    const server = await startServer(t, (app) => {
-      app.setValidatorCompiler(validatorCompiler)
-      app.setSerializerCompiler(serializerCompiler)
-      addUntyped(app, {
-        '/': {
-          schema: { websocket: { receive: User, send: User } },
-          websocketHandler: { handleIn: (user, _state, ws) => ws.push({ ...user, hash: 'secret' }) }
-        }
-      })
-    })
-    const client = await connect(t, server.url('/'))
-    t.strictSame(await client.askJson({ name: 'ann' }), { name: 'ann' })
-    client.send({ name: 1 })
-    t.equal((await client.closed).code, 1008)
-  })
-}
-
-async function isAllowed (name: string): Promise<boolean> {
-  if (name === 'bob') throw new Error('no database')
-  return name !== 'admin'
-}
-
-const ASYNC_NAMES = {
-  zod: z.string().refine(isAllowed),
-  valibot: v.pipeAsync(v.string(), v.checkAsync(isAllowed))
-}
-
-for (const [library, input] of Object.entries(ASYNC_NAMES)) {
-  void t.test(`the compilers work with an async input of ${library}`, async (t) => {
-    const { api, logs } =
-      await serve(t, validatorCompiler, { echo: procedure.query({ input, handler: echo }) })
-    t.equal(await api.echo('ann'), 'ann')
-    t.equal((await outcomeOf(api.echo('admin'))).statusCode, 400)
-    t.equal((await outcomeOf(api.echo('bob'))).statusCode, 500)
-    t.strictSame(logs.map(({ err }) => err?.message), ['no database'])
-  })
-}
-
-void t.test('with the compilers, the log has the error that a transform throws', async (t) => {
-  const input = z.string().transform(() => { throw new Error('broken') })
-  const { api, logs } =
-    await serve(t, validatorCompiler, { echo: procedure.query({ input, handler: echo }) })
-  t.equal((await outcomeOf(api.echo('ann'))).statusCode, 500)
-  t.strictSame(logs.map(({ err }) => err?.message), ['The schema is async, or has thrown: broken'])
-})
 
 void t.test('TypeBox changes no input, and checks no constraint of an output', async (t) => {
   const fields = { n: Type.Number(), role: Type.Optional(Type.String({ default: 'user' })) }
@@ -291,30 +208,6 @@ void t.test('`handleInvalid` gets one error, even with `allErrors`', async (t) =
   const client = await connect(t, url('/'))
   const message = String(await client.ask({ nick: 1, age: 'old' }))
   t.strictSame(message.match(/nick|age(?= must)/g), ['nick'])
-})
-
-void t.test('an `info` schema validates only the infos of another node', async (t) => {
-  const network = new MemoryNetwork()
-  const options = () => ({ websock: { engine: network.createEngine() } })
-  const other = await startServer(t, () => {}, options())
-  const { app, url } = await startUntyped(t, {
-    schema: { websocket: { info: Type.Number() } },
-    websocketHandler: {
-      init (_args, ws) {
-        ws.subscribe('numbers')
-        ws.post('posted')
-      },
-      handleInfo: (info: unknown, _state: unknown, ws: any) => ws.push(String(info))
-    }
-  }, options())
-  const client = await connect(t, url('/'))
-  t.equal(await client.next(), 'posted')
-  await app.websock.subscriptionReady('numbers')
-  app.websock.publish('numbers', 'published here')
-  t.equal(await client.next(), 'published here')
-  other.app.websock.publish('numbers', 'published elsewhere')
-  other.app.websock.publish('numbers', 1)
-  t.equal(await client.next(), '1')
 })
 
 void t.test('the plugin wraps the refinement of a zod schema in place', async (t) => {

@@ -106,8 +106,8 @@ async function compare (
   const response = await routes.restResponse(value)
   const shapeText = JSON.stringify(shape)
   const isJsonSchema = library !== 'zod' && library !== 'valibot'
-  // Documented differences: discriminated unions are not validated when they are sent, codecs run
-  // the one-way transforms that zod's JSON serializer rejects, and only objects are sent as `{}`.
+  // Documented differences: discriminated unions are not validated when they are sent, `send` runs
+  // the one-way transforms that zod's serializer rejects, and only objects are sent as `{}`.
   const maySkipValidation =
     isJsonSchema && body === REJECTED && shapeText.includes('"isDiscriminated":true')
   const mayTransform = library === 'zod' && shapeText.includes('"transform"')
@@ -119,7 +119,7 @@ async function compare (
     }
     const sent = await routes.sent(value, format)
     const isAllowed = response === REJECTED
-      ? maySkipValidation || (mayTransform && format === 'msgpack')
+      ? maySkipValidation || mayTransform
       : sent === REJECTED && losesContent
     if (!isAllowed && !isDeepStrictEqual(sent, response)) {
       differences.push(JSON.stringify({ format, value, response, sent }))

@@ -1,4 +1,4 @@
-// The startup error for a JSON Schema that a library has exported, and for the library's own.
+// A JSON Schema that a library has exported is told apart from the library's own.
 import { type } from 'arktype'
 import t, { type Test } from 'tap'
 import * as v from 'valibot'
@@ -48,14 +48,18 @@ const LIBRARY_SCHEMAS: Record<string, object> = {
   zod: User,
   valibot: v.object({ name: v.string() }),
   ArkType: type({ name: 'string' }),
-  'a minimal Standard Schema': STANDARD,
-  'one with a bare prototype, as in Sury': Object.create({ __proto__: null, ...STANDARD })
+  'a Standard Schema with a bare prototype': Object.create({ __proto__: null, ...STANDARD })
 }
 
 for (const [title, schema] of Object.entries(LIBRARY_SCHEMAS)) {
-  void t.test(`the error for a library's schema asks for its compilers: ${title}`, async (t) => {
-    await t.rejects(serve(t, schema), {
-      code: 'FST_WEBSOCK_INVALID_SCHEMA', message: /it is no JSON Schema.*setValidatorCompiler/
-    })
+  void t.test(`a library's own schema needs no compiler: ${title}`, async (t) => {
+    const client = await connect(t, (await serve(t, schema)).url('/'))
+    t.equal(await client.ask({ name: 'ann' }), 'ann')
   })
 }
+
+void t.test('the error for a Standard Schema that is plain data asks for compilers', async (t) => {
+  await t.rejects(serve(t, STANDARD), {
+    code: 'FST_WEBSOCK_INVALID_SCHEMA', message: /it is no JSON Schema.*setValidatorCompiler/
+  })
+})

@@ -46,7 +46,7 @@ for (const [kind, buildName] of Object.entries(NAMES)) {
     t.strictSame(unhandled, [])
   })
 
-  void t.test(`such a promise of a ${kind} in \`receive\` logs a warning`, async (t) => {
+  void t.test(`such a promise of a ${kind} in \`receive\` rejects the message`, async (t) => {
     const unhandled = watchProcess(t, 'unhandledRejection')
     const respond = (_message: unknown, _state: unknown, ws: any): unknown => ws.push('done')
     const { url, logs } = await startServer(t, (app) => {
@@ -60,7 +60,7 @@ for (const [kind, buildName] of Object.entries(NAMES)) {
     })
     await (await connect(t, url('/'))).ask({ name: 'down' })
     await turns()
-    t.match(logs[0], { level: 40, msg: /has an async refinement or transform/ })
+    t.match(logs[0], { level: 50, err: { code: 'FST_WEBSOCK_ASYNC' } })
     t.strictSame(unhandled, [])
   })
 }

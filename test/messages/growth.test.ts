@@ -8,8 +8,6 @@
 // - `v.union`, and `z.union` in zod 4.1, parse the children once for each member, so each level
 //   doubles the work.
 // - ArkType takes quadratic work to report an error deep inside a union.
-// Those that cost more than in a REST route are in `COSTLY`, and src/server/schemas/README.md
-// has the rarer ones.
 import t, { type Test } from 'tap'
 import { MemoryNetwork } from '../../src/engines/memory-engine.ts'
 import { connect } from '../helpers/client.ts'
@@ -24,25 +22,8 @@ const LINKS: Array<FilterSpec['link']> = LONG ? ['next', 'children'] : ['next']
 const DEPTHS = [4, 30]
 /** At twice the depth, linear work doubles, and quadratic work is four times as much. */
 const LINEAR_GROWTH = 2.4
-const QUADRATIC_GROWTH = 4.4
 /** How much faster than in a REST route work may grow, where it is not linear there either. */
 const REST_MARGIN = 1.25
-
-/**
- * In each of these, a parse reports an issue for every date. zod copies all issues at each level,
- * so the time and memory grow with the cube of the depth.
- */
-const COSTLY = new Set([
-  // A trial parses the info as an input, to find out whether it needs its transforms. With `catch`
-  // or a plain union in a field, that trial cannot stop at its first issue.
-  'dates and catch: valid info',
-  // The app's validator gets these infos with both sides of the schema, and collects all issues.
-  ...['dates and catch', 'z.discriminatedUnion with dates'].flatMap((name) => [
-    `${name}: invalid info`,
-    `${name}: valid info in its JSON form`,
-    `${name}: invalid info in its JSON form`
-  ])
-])
 
 /** The form of the dates in each place, and the part of a REST route that it is compared with. */
 const PLACES = {
@@ -51,8 +32,7 @@ const PLACES = {
   send: { at: new Date(0), rest: 'response' },
   output: { at: new Date(0), rest: 'response' },
   stream: { at: new Date(0), rest: 'response' },
-  info: { at: new Date(0), rest: 'body' },
-  'info in its JSON form': { at: new Date(0).toISOString(), rest: 'body' }
+  info: { at: new Date(0), rest: 'body' }
 } as const
 
 /** Resolves with true if the value has passed the schema. */
@@ -99,12 +79,14 @@ for (const link of LINKS) {
     countReads(t)
     for (const { name, hasDates, passes } of served) {
       for (const [place, { at, rest }] of Object.entries(PLACES)) {
+        // The dates are codecs, which an `info` cannot have.
+        if (place === 'info' && hasDates) continue
         for (const isValid of [true, false]) {
           const title = `${name}: ${isValid ? 'valid' : 'invalid'} ${place}`
           const values = { isValid, link, at: hasDates ? at : undefined }
           const { growth, limit } =
             await compareGrowth(passes[place as keyof typeof PLACES], passes[rest], values)
-          t.ok(growth <= (COSTLY.has(title) ? QUADRATIC_GROWTH : limit), title, { growth, limit })
+          t.ok(growth <= limit, title, { growth, limit })
         }
       }
     }
@@ -145,7 +127,7 @@ async function measureWork (pass: Pass, values: Values, depth: number): Promise<
 }
 
 /** Starts two nodes that use the schema in every place. */
-async function serve (t: Test, { build, setCompilers, fastify }: Subject) {
+async function serve (t: Test, { build, setCompilers, fastify, hasDates }: Subject) {
   const schema = build(isName)
   const network = new MemoryNetwork()
   let outgoing: object
@@ -175,7 +157,7 @@ async function serve (t: Test, { build, setCompilers, fastify }: Subject) {
         websocketHandler: { init: (_args, ws) => ws.push(outgoing) }
       },
       '/info': {
-        schema: { websocket: { info: schema } },
+        schema: { websocket: hasDates === true ? {} : { info: schema } },
         websocketHandler: {
           async init (_args, ws) {
             ws.subscribe('filters')
@@ -228,7 +210,6 @@ async function serve (t: Test, { build, setCompilers, fastify }: Subject) {
       while (!('$reply' in frame)) frame = await peer.next()
       return !('error' in frame)
     }),
-    info,
-    'info in its JSON form': info
+    info
   }
 }

@@ -1,137 +1,112 @@
-import { validatorCompiler } from 'fastify-type-provider-zod'
-import t from 'tap'
+import { type } from 'arktype'
+import t, { type Test } from 'tap'
 import * as v from 'valibot'
 import { z } from 'zod'
+import { z as z3 } from 'zod/v3'
 import { MemoryNetwork } from '../../src/engines/memory-engine.ts'
 import { connect } from '../helpers/client.ts'
-import {
-  addUntyped, startServer, type App, type Teardown, type TestServer
-} from '../helpers/server.ts'
+import { addUntyped, startServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 
-type SetUp = (app: App) => unknown
-
-const useZod: SetUp = (app) => app.setValidatorCompiler(validatorCompiler)
-const useValibot: SetUp = (app) =>
-  app.setValidatorCompiler<v.GenericSchema>(({ schema }) => (data) => {
-    const result = v.safeParse(schema, data)
-    return result.success ? { value: result.output } : { error: new v.ValiError(result.issues) }
-  })
-
-/** Publishes infos on one node, and returns the first that a connection of another one gets. */
-async function relayInfos (
-  t: Teardown, info: object, published: object[], setUp = useZod
-): Promise<unknown> {
-  const network = new MemoryNetwork()
-  const received: unknown[] = []
-  const startNode = (): Promise<TestServer> => startServer(t, (app) => {
-    setUp(app)
+/** Starts a node with one connection, which collects its infos. */
+async function startNode (t: Test, info: object, network = new MemoryNetwork()) {
+  const infos: unknown[] = []
+  const sockets: any[] = []
+  const { app, url, logs } = await startServer(t, (app) => {
     addUntyped(app, {
       '/': {
         schema: { websocket: { info } },
         websocketHandler: {
           async init (_args, ws) {
+            sockets.push(ws)
             ws.subscribe('orders')
             await ws.subscriptionReady('orders')
             return ws.push('ready')
           },
-          handleInfo: (order: unknown) => { received.push(order) }
+          handleInfo: (order: unknown) => { infos.push(order) }
         }
       }
     })
   }, { websock: { engine: network.createEngine() } })
-  const [publisher, subscriber] = [await startNode(), await startNode()]
-  await (await connect(t, subscriber.url('/'))).next()
-  for (const order of published) publisher.app.websock.publish('orders', order)
-  await until(() => received.length > 0)
-  return received[0]
+  await (await connect(t, url('/'))).next()
+  return { websock: app.websock, ws: sockets[0], infos, logs }
 }
 
-void t.test('delivers an info to another node without transforming it again', async (t) => {
-  const Path: z.ZodType = z.lazy(() => z.union([z.stringbool(), z.array(Path)]))
-  const info = z.object({
-    path: Path,
-    price: z.codec(z.int(), z.number(), {
-      decode: (cents) => cents / 100,
-      encode: (euros) => euros * 100
-    }),
-    tags: z.string().transform((list) => list.split(',')),
-    total: z.number().transform((net) => net * 2),
-    weight: z.number().overwrite((grams) => grams / 1000),
-    get parts () { return z.array(info).optional() }
-  })
-  const part = { path: [[true]], price: 12.5, tags: ['a', 'b'], total: 10, weight: 2 }
-  const order = { ...part, parts: [part] }
-  t.strictSame(await relayInfos(t, info, [{ ...part, price: 'invalid' }, order]), order)
-})
-
-void t.test('applies the defaults, coercion and stripping of a zod `info` schema', async (t) => {
-  const info = z.object({
-    currency: z.string().default('EUR'),
-    count: z.coerce.number(),
-    status: z.enum(['open', 'unknown']).catch('unknown')
-  })
-  t.strictSame(
-    await relayInfos(t, info, [{ count: '2', status: 'archived', secret: 'a' }]),
-    { currency: 'EUR', count: 2, status: 'unknown' }
-  )
-})
-
-void t.test('decodes an info that was published in the input form of a zod codec', async (t) => {
-  const info = z.object({ isPaid: z.stringbool() })
-  t.strictSame(await relayInfos(t, info, [{ isPaid: 'yes' }]), { isPaid: true })
-})
-
-void t.test('applies defaults, coercion and stripping of a valibot `info` schema', async (t) => {
-  const info = v.object({
-    currency: v.optional(v.string(), 'EUR'),
-    count: v.pipe(v.unknown(), v.transform(Number)),
-    lines: v.array(v.object({ at: v.date() }))
-  })
-  const at = new Date(0)
-  const published = { count: '2', lines: [{ at, secret: 'a' }] }
-  t.strictSame(
-    await relayInfos(t, info, [published], useValibot),
-    { currency: 'EUR', count: 2, lines: [{ at }] }
-  )
-})
-
-const Point = v.object({ x: v.number() })
-const VALIBOT_CLEANUPS = {
-  'a fallback': { schema: v.fallback(v.picklist(['open']), 'open'), from: 'gone', to: 'open' },
-  trimming: { schema: v.pipe(v.string(), v.trim()), from: ' a ', to: 'a' },
-  'stripping in a tuple': { schema: v.tuple([v.number()]), from: [1, 2], to: [1] },
-  'stripping in a set': {
-    schema: v.set(Point), from: new Set([{ x: 1, y: 2 }]), to: new Set([{ x: 1 }])
-  },
-  'a change of class': {
-    schema: v.pipe(v.array(v.number()), v.transform((all) => new Set(all))),
-    from: [1],
-    to: new Set([1])
-  }
+async function startNodes (t: Test, info: object) {
+  const network = new MemoryNetwork()
+  return [await startNode(t, info, network), await startNode(t, info, network)] as const
 }
 
-for (const [kind, { schema, from, to }] of Object.entries(VALIBOT_CLEANUPS)) {
-  void t.test(`applies ${kind} of a valibot \`info\` schema`, async (t) => {
-    const info = v.object({ value: schema })
-    const published = { value: from, secret: 'a' }
-    t.strictSame(await relayInfos(t, info, [published], useValibot), { value: to })
+const ORDERS = {
+  zod: z.object({ item: z.string().trim(), count: z.number().default(1) }),
+  'zod 3': z3.object({ item: z3.string().trim(), count: z3.number().default(1) }),
+  valibot: v.object({ item: v.pipe(v.string(), v.trim()), count: v.optional(v.number(), 1) })
+}
+
+for (const [library, info] of Object.entries(ORDERS)) {
+  void t.test(`${library} parses a published or posted info alike on every node`, async (t) => {
+    const nodes = await startNodes(t, info)
+    const [{ websock }] = nodes
+    for (const order of [{ item: 1 }, Object.freeze({ item: ' tea ', secret: 'a' })]) {
+      websock.publish('orders', order)
+      for (const { ws } of nodes) websock.ref(ws.id).post(order)
+    }
+    await until(() => nodes.every(({ infos }) => infos.length === 2))
+    for (const { infos, logs } of nodes) {
+      t.strictSame(infos, [{ item: 'tea', count: 1 }, { item: 'tea', count: 1 }])
+      t.match(logs, [{ level: 50, topic: 'orders', msg: /^an info was dropped, because/ }])
+    }
   })
 }
 
-const centsToEuros = v.transform((cents: number) => cents / 100)
-const addDay = (date: Date): Date => new Date(date.getTime() + 86_400_000)
-const VALIBOT_TRANSFORMS = {
-  'a number': { schema: v.pipe(v.number(), centsToEuros), value: 12 },
-  'an integer': { schema: v.pipe(v.number(), v.integer(), centsToEuros), value: 12 },
-  'a date': { schema: v.pipe(v.date(), v.transform(addDay)), value: new Date(0) },
-  'an array': { schema: v.pipe(v.array(v.number()), v.transform((all) => [...all, 0])), value: [1] }
+void t.test('ArkType fills in a default, which is no transform', async (t) => {
+  const { websock, infos } = await startNode(t, type({ count: 'number = 1' }))
+  websock.publish('orders', {})
+  await until(() => infos.length === 1)
+  t.strictSame(infos, [{ count: 1 }])
+})
+
+void t.test('each node parses an info once', async (t) => {
+  const nodes = await startNodes(t, z.number().overwrite((count) => count + 1))
+  nodes[0].websock.publish('orders', 1)
+  await until(() => nodes.every(({ infos }) => infos.length === 1))
+  t.strictSame(nodes.map(({ infos }) => infos), [[2], [2]])
+})
+
+void t.test('an info that matches only in its JSON form is stripped too', async (t) => {
+  const { websock, infos } = await startNode(t, z.object({ at: z.string() }))
+  websock.publish('orders', { at: new Date(0), secret: 'a' })
+  await until(() => infos.length === 1)
+  t.strictSame(infos, [{ at: new Date(0).toISOString() }])
+})
+
+void t.test('`ws.post` and timers pass their value untouched', async (t) => {
+  const { ws, infos } = await startNode(t, ORDERS.zod)
+  const value = { done () {} }
+  ws.post(value)
+  ws.postAfter(value, 0)
+  await until(() => infos.length === 2)
+  for (const info of infos) t.equal(info, value)
+})
+
+void t.test('`ref.post` returns false for an invalid info on the same node', async (t) => {
+  const { websock, ws } = await startNode(t, ORDERS.zod)
+  t.equal(websock.ref(ws.id).post({}), false)
+})
+
+const TRANSFORMS = {
+  'a zod transform': z.object({ at: z.lazy(() => z.string().transform(Number)) }),
+  'a zod preprocess': z.preprocess(String, z.string()),
+  'a zod codec': z.array(z.stringbool()),
+  'a zod 3 transform': z3.object({ at: z3.lazy(() => z3.string().transform(Number)) }),
+  'a valibot transform': v.object({ at: v.lazy(() => v.pipe(v.string(), v.transform(Number))) }),
+  'an ArkType morph': type({ at: 'string.numeric.parse' })
 }
 
-for (const [kind, { schema, value }] of Object.entries(VALIBOT_TRANSFORMS)) {
-  void t.test(`does not apply a valibot transform of ${kind} to an info again`, async (t) => {
-    const info = v.object({ lines: v.array(v.object({ value: schema })) })
-    const order = { lines: [{ value }] }
-    t.strictSame(await relayInfos(t, info, [order], useValibot), order)
+for (const [name, info] of Object.entries(TRANSFORMS)) {
+  void t.test(`${name} in \`info\` fails the startup`, async (t) => {
+    await t.rejects(startNode(t, info), {
+      code: 'FST_WEBSOCK_INVALID_SCHEMA', message: /has a transform.*`handleInfo`/
+    })
   })
 }

@@ -7,7 +7,6 @@ import * as v from 'valibot'
 import { z } from 'zod'
 import { pick, type Random } from '../helpers/random.ts'
 import type { App } from '../helpers/server.ts'
-import { toResult } from '../procedures/standard-compilers.ts'
 
 /** The callback that each schema calls for the `name` of a node. */
 export type IsName = (text: string) => boolean
@@ -28,8 +27,11 @@ function useZod (app: App): void {
 }
 
 function useStandardSchema (app: App): void {
-  app.setValidatorCompiler(({ schema }: any) => (data) =>
-    toResult(schema['~standard'].validate(data)))
+  app.setValidatorCompiler(({ schema }: any) => (data) => {
+    const { issues, value } = schema['~standard'].validate(data)
+    if (issues === undefined) return { value }
+    return { error: issues.map(({ message }: any) => ({ message })) }
+  })
   app.setSerializerCompiler(({ schema }: any) => (data) => {
     const { issues, value } = schema['~standard'].validate(data)
     if (issues !== undefined) throw new Error('invalid')

@@ -297,13 +297,6 @@ const LIBRARY_SCHEMAS = {
 }
 
 for (const [library, schema] of Object.entries(LIBRARY_SCHEMAS)) {
-  void t.test(`fails at startup for a ${library} schema without its compiler`, async (t) => {
-    const expected = { code: 'FST_WEBSOCK_INVALID_SCHEMA', message: /setSerializerCompiler/ }
-    await t.rejects(sendOne(t, schema, { price: 5 }), expected)
-    const fastify = { ajv: { customOptions: { strict: false } } }
-    await t.rejects(connectValidator(t, schema, undefined, { fastify }), expected)
-  })
-
   void t.test(`strips with a ${library} schema for MessagePack, without a compiler`, async (t) => {
     t.strictSame(await sendOne(t, schema, { price: 5, secret: 1 }, messagePack), { price: 5 })
   })

@@ -31,8 +31,7 @@ void t.test('logs why a schema with an async refinement rejects every message', 
   })
   t.equal((await endAfter(t, server.url('/'), { text: 'a' })).code, 1008)
   t.match(server.logs, [
-    { level: 40, msg: /has an async refinement/, route: '/', schema: 'receive' },
-    { level: 50, msg: LOG_MESSAGE, route: '/', schema: 'receive', err: { message: /Promise/ } }
+    { level: 50, msg: LOG_MESSAGE, route: '/', schema: 'receive', err: { message: /promise/ } }
   ])
 })
 

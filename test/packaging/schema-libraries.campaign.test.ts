@@ -14,17 +14,15 @@ const FILES = [
   'messages/async-schemas',
   'messages/foreign-promises',
   'messages/growth',
-  'messages/info-forms',
   'messages/info-schemas',
   'messages/schema-warnings',
+  'messages/standard-schemas',
   'messages/zod-codecs',
   'procedures/async-schemas',
   'procedures/file-marks',
   'procedures/input-values',
   'procedures/output-values',
-  'procedures/root-transforms',
   'procedures/schema-libraries',
-  'procedures/standard-compilers',
   'procedures/unchanged-values',
   'procedures/zod-as-declared',
   'procedures/zod-compile',
@@ -43,12 +41,17 @@ function rangeOf (library: string): Record<'oldest' | 'newest', string> {
   return { oldest: `${library}@${oldest}`, newest: `${library}@${newest}` }
 }
 
-for (const end of ['oldest', 'newest'] as const) {
-  void t.test(`the ${end} supported zod and valibot`, async (t) => {
+const SETS = {
+  'the oldest supported zod and valibot': [rangeOf('zod').oldest, rangeOf('valibot').oldest],
+  'zod 4.6, whose recursive unions must fail closed': ['zod@4.6', rangeOf('valibot').newest],
+  'the newest supported zod and valibot': [rangeOf('zod').newest, rangeOf('valibot').newest]
+}
+
+for (const [title, packages] of Object.entries(SETS)) {
+  void t.test(title, async (t) => {
     const folder = mkdtempSync(join(tmpdir(), 'fastify-websock-libraries-'))
     t.teardown(() => rmSync(folder, { recursive: true, force: true }))
     writeFileSync(join(folder, 'package.json'), '{ "private": true }')
-    const packages = [rangeOf('zod')[end], rangeOf('valibot')[end]]
     runNpm(folder, 'install', '--no-audit', '--no-fund', '--save-exact', ...packages)
     t.comment(JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')).dependencies)
 

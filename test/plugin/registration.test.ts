@@ -1,7 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import fastifyWebsocket from '@fastify/websocket'
 import t from 'tap'
-import { z } from 'zod'
 import websock from '../../src/index.ts'
 import { buildApp, echo as websocketHandler, startUntyped, type App } from '../helpers/server.ts'
 
@@ -122,18 +121,6 @@ void t.test('a route declared before the plugin has loaded throws immediately', 
     void notYet.register(websock)
     t.throws(() => declare(notYet), error, `${name}, register without await`)
     await notYet.ready()
-  }
-})
-
-void t.test('a zod schema without zod compilers fails with a helpful error', async (t) => {
-  for (const part of ['receive', 'send', 'info']) {
-    const { app } = buildApp(t)
-    await app.register(websock)
-    app.get('/', { schema: { websocket: { [part]: z.object({}) } }, websocketHandler: {} })
-    await t.rejects(async () => { await app.ready() }, {
-      code: 'FST_WEBSOCK_INVALID_SCHEMA',
-      message: new RegExp(`${part}.*app\\.setValidatorCompiler`)
-    })
   }
 })
 

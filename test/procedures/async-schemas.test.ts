@@ -4,7 +4,7 @@ import * as v from 'valibot'
 import { z } from 'zod'
 import * as mini from 'zod/mini'
 import { turns, until } from '../helpers/until.ts'
-import { outcomeOf, serve, warningsOf, type Compiler, type Library } from './libraries.ts'
+import { outcomeOf, serve, type Compiler, type Library } from './libraries.ts'
 import { brief, procedure } from './server.ts'
 
 // tap fails a file that leaves a rejection unhandled, so every test here checks that too.
@@ -79,6 +79,7 @@ void t.test('handles the rejections that zod itself abandons', async (t) => {
   const inputs = {
     twice: z.object({ a: z.string().refine(reject).refine(reject) }),
     thenThrows: z.object({ a: z.string().refine(reject), b: z.string().transform(fail) }),
+    laterCheckThrows: z.object({ a: z.string().refine(reject).refine(fail) }),
     inUnion: z.object({ a: z.union([z.string().refine(reject), z.string()]) }),
     atStartup: z.any().refine(reject),
     custom: z.custom(reject)
@@ -89,7 +90,7 @@ void t.test('handles the rejections that zod itself abandons', async (t) => {
     .map((name) => api[name]({ a: 'a', b: 'b' }).catch((error: any) => error.statusCode)))
   // Before 4.7, a union does not wait for a member if a later one matches.
   const inUnion = z.core.version.minor < 7 ? 200 : 500
-  t.strictSame(outcomes, [500, 500, inUnion, 500, 500])
+  t.strictSame(outcomes, [500, 500, 500, inUnion, 500, 500])
   await turns()
 })
 
@@ -109,22 +110,6 @@ void t.test('a schema with a synchronous refinement keeps its meaning', async (t
   t.match(await outcomeOf(api.save({ name: 'a', children: [{ name: '' }] })), {
     issues: [{ path: ['children', '0', 'name'], message: 'is empty' }]
   })
-})
-
-void t.test('a validator still decides about what a transform throws', async (t) => {
-  const catching: Compiler = ({ schema }) => (data) => {
-    try {
-      return { value: schema.parse(data) }
-    } catch (error) {
-      return { error }
-    }
-  }
-  const { api } = await serve(t, catching, {
-    throws: procedure.query({ input: z.string().transform((s) => JSON.parse(s)), handler: echo }),
-    rejects: procedure.query({ input: z.string().refine(reject), handler: echo })
-  })
-  t.match(await outcomeOf(api.throws('{')), { statusCode: 400, message: /JSON/ })
-  t.equal((await outcomeOf(api.rejects('{'))).statusCode, 500)
 })
 
 async function serveGated (t: Parameters<typeof serve>[0], handler: object = {}) {
@@ -194,8 +179,7 @@ const ASYNC_OUTPUTS: Record<string, [Library, object]> = {
   transform: ['zod', z.object({ a: z.string().transform(reject) })],
   codec: ['zod', z.object({
     a: z.codec(z.string(), z.string(), { decode: reject, encode: reject })
-  })],
-  'valibot schema': ['valibot', v.objectAsync({ a: v.pipeAsync(v.string(), v.checkAsync(reject)) })]
+  })]
 }
 
 for (const [title, [library, schema]] of Object.entries(ASYNC_OUTPUTS)) {
@@ -217,25 +201,13 @@ for (const [title, [library, schema]] of Object.entries(ASYNC_OUTPUTS)) {
   })
 }
 
-void t.test('warns at startup of an async string format', async (t) => {
-  const format = z.stringFormat('free', async () => false)
-  const { logs } = await serve(t, 'zod', {
-    field: procedure.query({ input: z.object({ name: format }), handler: echo }),
-    check: procedure.query({ output: z.string().check(format), handler: () => '' }),
-    synchronous: procedure.query({ input: z.stringFormat('free', () => true), handler: echo })
+void t.test('an async string format never accepts an invalid input', async (t) => {
+  const isFree = async (name: string): Promise<boolean> => name !== 'taken'
+  const serveWith = (format: IsFree) => serve(t, 'zod', {
+    claim: procedure.query({ input: z.stringFormat('free', format), handler: echo })
   })
-  t.strictSame(warningsOf(logs), ['field input', 'check output'])
-})
-
-void t.test('that warning names what an async string format does to a call', async (t) => {
-  const input = z.object({ name: z.stringFormat('free', async (name) => name !== 'taken') })
-  const { api, logs } = await serve(t, 'zod', {
-    claim: procedure.query({ input, handler: () => ({ statusCode: 200 }) })
-  })
-  const statuses: number[] = []
-  for (const name of ['ada', 'taken']) {
-    statuses.push((await outcomeOf(api.claim({ name }))).statusCode)
-  }
-  t.strictSame(statuses, z.core.version.minor < 7 ? [200, 200] : [500, 500])
-  t.match(logs[0]?.msg, /can fail valid calls, accept every string or end the process/)
+  const isAwaited = z.core.version.minor >= 7
+  if (!isAwaited) await t.rejects(serveWith(isFree), { message: /update zod to 4.7/ })
+  const { api } = await serveWith((name) => isFree(name))
+  t.equal((await outcomeOf(api.claim('taken'))).statusCode, isAwaited ? 400 : 500)
 })

@@ -24,9 +24,9 @@ void t.test('a root schema that yields undefined replaces the input', async (t) 
 })
 
 void t.test('the result of a validator without `value` leaves the input unchanged', async (t) => {
-  const compiler: Compiler = ({ schema }) => (data) => ({ error: schema.safeParse(data).error })
+  const compiler: Compiler = ({ schema }) => (data) => ({ error: schema.validate(data) })
   const { api } = await serve(t, compiler, {
-    get: procedure.query({ input: z.object({ id: z.string() }), handler: echo })
+    get: procedure.query({ input: { validate: () => undefined }, handler: echo })
   })
   t.strictSame(await api.get({ id: 'a', more: 1 }), { id: 'a', more: 1 })
 })

@@ -136,15 +136,6 @@ for (const [title, compiler] of Object.entries(VALIDATORS)) {
   })
 }
 
-void t.test('warns of a schema that cannot strip', async (t) => {
-  const isUser = (value: any): boolean => typeof value?.name === 'string'
-  const { api, logs } = await serve(t, ({ schema }) => schema, {
-    me: procedure.query({ output: isUser, handler: () => USER })
-  })
-  t.strictSame(await api.me(), USER)
-  t.strictSame(warningsOf(logs), ['me output'])
-})
-
 void t.test('warns at startup of schemas without their Type.Object', async (t) => {
   const shape = { name: Type.String() }
   const handler = (): unknown => USER

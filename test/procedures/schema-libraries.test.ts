@@ -51,13 +51,6 @@ const FOREIGN: Record<string, Setup & { part: string, kind?: string }> = {
   'a TypeBox input in a zod app': { ...ZOD, schemas: { input: Box }, part: 'input' },
   'a TypeBox output in a zod app': { ...ZOD, schemas: { output: Box }, part: 'output' },
   'a TypeBox error in a zod app': { ...ZOD, schemas: { errors: { A: Box } }, part: 'errors.A' },
-  'a zod input with the default compilers': { schemas: { input: Zod }, part: 'input' },
-  'a zod input for a TypeBox validator': {
-    validator: checkBox, schemas: { input: Zod }, part: 'input'
-  },
-  'a valibot input in a zod app': {
-    ...ZOD, schemas: { input: v.object({ id: v.string() }) }, part: 'input'
-  },
   'a TypeBox input for a validator that catches its own crash': {
     validator: catchesAll, schemas: { input: Box }, part: 'input'
   },
@@ -89,6 +82,13 @@ for (const [name, { part, kind, ...setup }] of Object.entries(FOREIGN)) {
 const WORKING: Record<string, Setup> = {
   TypeBox: { schemas: { input: Box, output: Box } },
   zod: { ...ZOD, schemas: { input: Zod, output: Zod } },
+  'a zod input with the default compilers': { schemas: { input: Zod, output: Zod } },
+  'a zod input for a TypeBox validator': {
+    validator: checkBox, schemas: { input: Zod, output: Zod }
+  },
+  'a valibot input in a zod app': {
+    ...ZOD, schemas: { input: v.object({ id: v.string() }), output: Zod }
+  },
   'a zod output with the default compilers': { schemas: { input: Box, output: Zod } },
   'a validator that knows both': { validator: knowsBoth, schemas: { input: Zod, output: Box } },
   "such a validator beside zod's serializer, which rejects the schema when it compiles": {

@@ -1,31 +1,11 @@
 import t from 'tap'
 import { z } from 'zod'
-import { COMPILERS, outcomeOf, serve, type Compiler } from './libraries.ts'
+import { outcomeOf, serve } from './libraries.ts'
 import { procedure } from './server.ts'
 
-// A procedure parses with a copy of a zod schema that has callbacks. It behaves like the original.
+// The callbacks of a zod schema are wrapped. It still behaves as in zod alone.
 
 const echo = (input: unknown): unknown => input
-
-void t.test('a validator compiler gets a copy only of a schema that has callbacks', async (t) => {
-  const name = z.string().refine((text) => text === 'slow' ? Promise.resolve(true) : text !== '')
-  const refined = z.object({ name })
-  const plain = z.object({ name: z.string() })
-  const compiled = new Set<unknown>()
-  const { api } = await serve(t, (route) => {
-    compiled.add(route.schema)
-    return COMPILERS.zod(route)
-  }, {
-    plain: procedure.query({ input: plain, handler: echo }),
-    input: procedure.query({ input: refined, handler: echo }),
-    both: procedure.query({ input: refined, output: refined, handler: echo })
-  })
-
-  t.strictSame([compiled.has(plain), compiled.has(refined)], [true, false])
-  t.strictSame(await api.both({ name: 'ada', admin: true }), { name: 'ada' })
-  t.strictSame(await api.input({ name: 'slow' }), { name: 'slow' })
-  t.equal((await outcomeOf(api.input({ name: '' }))).statusCode, 400)
-})
 
 void t.test('a refinement may parse with its own schema', async (t) => {
   const input: z.ZodType<number> =
@@ -70,24 +50,17 @@ void t.test('the functions of the fields run in the order of the fields', async 
 })
 
 void t.test('a throw ends a synchronous parse, also in a union and in a key', async (t) => {
-  const catching: Compiler = ({ schema }) => (data) => {
-    try {
-      return { value: schema.parse(data) }
-    } catch (error) {
-      return { error }
-    }
-  }
   const seen: string[] = []
   const banned = z.string().refine(() => { throw new Error('is banned') })
   const later = z.string().refine((text) => seen.push(text))
-  const { api } = await serve(t, catching, {
+  const { caller } = await serve(t, 'zod', {
     union: procedure.query({ input: z.union([banned, z.string()]), handler: echo }),
     key: procedure.query({ input: z.record(banned, z.string()), handler: echo }),
     fields: procedure.query({ input: z.object({ banned, later }), handler: echo })
   })
   const inputs = { union: 'a', key: { a: 'a' }, fields: { banned: 'a', later: 'b' } }
   for (const [name, input] of Object.entries(inputs)) {
-    t.match(await outcomeOf(api[name](input)), { statusCode: 400, message: 'is banned' })
+    await t.rejects(caller[name](input), { message: 'is banned' })
   }
   t.strictSame(seen, [])
 })

@@ -8,7 +8,10 @@ const KINDS = ['and', 'or']
 const DEPTH = 12
 
 const echo = (input: unknown): unknown => input
-const skip = z.core.version.minor < 5 && 'zod reuses results only since 4.5'
+const { minor } = z.core.version
+const skip = minor < 7 && 'zod reuses pending results only since 4.7'
+/** These versions take a pending visit for a reference cycle. */
+const isUnsafe = minor === 5 || minor === 6
 
 /** Builds the schema of a name, which calls `isAllowed` once for each parse. */
 type BuildName = (isAllowed: (name: string) => boolean) => z.ZodType
@@ -71,7 +74,9 @@ void t.test('the issue of a reused result has its own path', async (t) => {
   t.strictSame(issues.map(({ path }: any) => path), [[...Array(DEPTH - 1).fill('next'), 'name']])
 })
 
-void t.test('members may share an async array, and have an async catchall', async (t) => {
+void t.test('members may share an async array, and have an async catchall', {
+  skip: isUnsafe
+}, async (t) => {
   const name = z.string().refine(async (text) => text !== 'bad')
   const children = z.array(z.lazy(() => Filter))
   const Filter: z.ZodType = z.union(KINDS.map((kind) => z
@@ -101,4 +106,18 @@ void t.test('an async transform may lead back to an enclosing array', { skip }, 
     friend: procedure.query({ input: User, handler: (user) => user.friends[0].name })
   })
   t.hasStrict(await (await connectPeer()).ask('friend', 'ann'), { result: 'Bob' })
+})
+
+void t.test('a recursive union with an async check never accepts an invalid input', async (t) => {
+  const isAllowed = async (name: string): Promise<boolean> => name !== 'bad'
+  const serveWith = (check: typeof isAllowed) => {
+    const name = z.string().refine(check)
+    const Filter: z.ZodType = z.lazy(() => z.union(KINDS.map((kind) =>
+      z.object({ kind: z.literal(kind), name, next: Filter.optional() }))))
+    return serve(t, 'zod', { search: procedure.query({ input: Filter, handler: echo }) })
+  }
+  if (isUnsafe) await t.rejects(serveWith(isAllowed), { message: /update zod to 4.7/ })
+  const { api } = await serveWith((name) => isAllowed(name))
+  const input = { kind: 'or', name: 'a', next: { kind: 'or', name: 'bad' } }
+  t.equal((await outcomeOf(api.search(input))).statusCode, isUnsafe ? 500 : 400)
 })

@@ -57,7 +57,7 @@ test("the `info` schema applies to another node's ref.post", async (t, clock) =>
   ref.post({ event: 'changed' })
   await clock.runUntil(() => infos.length > 0)
   t.strictSame(infos, [{ event: 'changed' }])
-  t.match(logs[0], { level: 40, msg: /^an info from the broker was dropped/ })
+  t.match(logs[0], { level: 50, msg: /^an info was dropped, because it does not match/ })
 })
 
 test('closes a connection only for a close with a valid code and reason', async (t, clock) => {

@@ -59,8 +59,10 @@ function toJsonSchema (shape: Shape, dialect: JsonSchemaDialect, self = ''): TSc
   }
 }
 
-function toZod (shape: Shape, self?: z.ZodType): z.ZodType {
-  const convert = (inner: Shape): z.ZodType => toZod(inner, self)
+type Refine = (value: unknown) => unknown
+
+export function toZod (shape: Shape, refine: Refine = hasNoExtra, self?: z.ZodType): z.ZodType {
+  const convert = (inner: Shape): z.ZodType => toZod(inner, refine, self)
   switch (shape.kind) {
     case 'string': return z.string().max(5)
     case 'integer': return z.int().min(0)
@@ -81,10 +83,10 @@ function toZod (shape: Shape, self?: z.ZodType): z.ZodType {
     case 'reference': return z.lazy(() => convert(shape.of))
     case 'intersection': return z.intersection(convert(shape.parts[0]), convert(shape.parts[1]))
     case 'union': return z.union(shape.members.map(convert))
-    case 'refinement': return convert(shape.of).refine(hasNoExtra)
+    case 'refinement': return convert(shape.of).refine(refine)
     case 'self': return self as z.ZodType
     case 'recursive': {
-      const schema: z.ZodType = toZod(shape.of, z.lazy(() => schema))
+      const schema: z.ZodType = toZod(shape.of, refine, z.lazy(() => schema))
       return schema
     }
   }
