@@ -1,8 +1,9 @@
-// A plain object of schemas in place of a message schema.
+// A plain object of schemas in place of a schema.
 import createSerializerCompiler from '@fastify/fast-json-stringify-compiler'
 import { TypeBoxValidatorCompiler } from '@fastify/type-provider-typebox'
 import { Type as OldType } from '@sinclair/typebox'
 import { Ajv } from 'ajv'
+import { type } from 'arktype'
 import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
 import S from 'fluent-json-schema'
 import t, { type Test } from 'tap'
@@ -10,6 +11,7 @@ import { Type } from 'typebox'
 import { z } from 'zod'
 import { connect } from '../helpers/client.ts'
 import { addUntyped, startServer, startUntyped } from '../helpers/server.ts'
+import { procedure } from '../procedures/server.ts'
 
 const name = Type.String()
 const text = { type: 'string' }
@@ -28,12 +30,37 @@ function serve (t: Test, websocket: object, route: object = {}, message: object 
   })
 }
 
+/** Matches the error for the plain object with these keys. */
+function refusal (schema: string, keys: string): object {
+  return {
+    code: 'FST_WEBSOCK_INVALID_SCHEMA',
+    message: new RegExp(`${schema}\` cannot be compiled: \`{ ${keys} }\` is a plain object of`)
+  }
+}
+
+const withZod = { validatorCompiler, serializerCompiler }
+const withOwnSerializer = {
+  serializerCompiler: (route: any) => createSerializerCompiler()({}, {})(route)
+}
+
 type Mistake = [key: string, schema: object, keys: string, route?: object]
 
 const MISTAKES: Record<string, Mistake> = {
   'a status code': ['send', { 200: User }, '200'],
   'kinds of message': ['send', { hello: User, bye: User }, 'hello, bye'],
   'a forgotten `Type.Object`': ['send', { name }, 'name'],
+  'the status `default`': ['send', { default: User }, 'default'],
+  'a constant': ['send', { event: { const: 'hello' }, name }, 'event, name'],
+  'a field for any value': ['send', { name: text, data: {} }, 'name, data'],
+  'an id beside the fields': ['send', { $id: 'User', name }, 'name'],
+  'a builder': ['send', { name: S.string() }, 'name'],
+  'a field of ArkType': ['send', { name: type('string') }, 'name'],
+  'a definition': ['send', { $ref: '#/$defs/user', $defs: { user: { name } } }, 'name'],
+  "the app's own serializer for JSON Schema": ['send', { name }, 'name', withOwnSerializer],
+  "zod's serializer": ['send', { name: z.string() }, 'name', withZod],
+  "zod's validator": ['receive', { name: z.string() }, 'name', withZod],
+  "Fastify's validator": ['receive', { name }, 'name'],
+  "a nested object for Fastify's validator": ['receive', Type.Object({ user: { name } }), 'name'],
   'a nested object': ['send', Type.Object({ user: { name } }), 'name'],
   'a member of a union': ['send', Type.Union([Type.Null(), { name }]), 'name'],
   'fields of zod': ['send', { name: z.string() }, 'name', { validatorCompiler }],
@@ -52,34 +79,46 @@ const MISTAKES: Record<string, Mistake> = {
 }
 
 for (const [title, [key, schema, keys, route]] of Object.entries(MISTAKES)) {
-  void t.test(`warns once at startup: ${title}`, async (t) => {
-    const { logs } = await serve(t, { [key]: schema }, route)
-    t.equal(logs.length, 1)
-    t.hasStrict(logs[0], { level: 40, route: '/', schema: key })
-    t.equal(logs[0]?.msg.split(', which is')[0],
-      `the \`${key}\` schema of GET:/ validates and strips nothing in \`{ ${keys} }\``)
+  void t.test(`the app does not start: ${title}`, async (t) => {
+    await t.rejects(serve(t, { [key]: schema }, route), refusal(`schema.websocket.${key}`, keys))
   })
 }
 
-void t.test('the route accepts and sends the same messages despite the warning', async (t) => {
-  const { url, logs } = await startUntyped(t, {
-    ...withTypeBox,
-    schema: { websocket: { receive: { name }, send: { 200: User } } },
-    websocketHandler: { handleIn: (message, _state, ws) => ws.push(message) }
+void t.test('finds the mistake in a shared schema', async (t) => {
+  const route = { schema: { websocket: { send: { $ref: 'User#' } } }, websocketHandler: {} }
+  const starting = startServer(t, (app) => {
+    app.addSchema({ $id: 'User', name: text })
+    addUntyped(app, { '/': route })
   })
-  const client = await connect(t, url('/'))
-  const message = '{"name":1,"passwordHash":"secret"}'
-  t.equal(await client.ask(message), message)
-  t.strictSame(logs.map(({ schema }) => schema), ['receive', 'send'])
+  await t.rejects(starting, refusal('send', 'name'))
 })
 
-void t.test("Fastify's default validator rejects such a `receive` at startup", async (t) => {
-  await t.rejects(serve(t, { receive: { name } }), {
-    code: 'FST_WEBSOCK_INVALID_SCHEMA', message: /a plain object of schemas/
-  })
+function serveJoin (t: Test, schemas: object, route: object = {}) {
+  const room = procedure.join({ ...schemas, handler () {} })
+  return startUntyped(t, { ...route, websocketHandler: { procedures: { room } } } as never)
+}
+
+void t.test('finds the mistake in each schema of a procedure', async (t) => {
+  for (const part of ['input', 'output', 'message']) {
+    const starting = serveJoin(t, { [part]: { name } }, withTypeBox)
+    await t.rejects(starting, refusal(`procedures.room.${part}`, 'name'))
+  }
+  await t.rejects(serveJoin(t, { errors: { TAKEN: { name } } }), refusal('errors.TAKEN', 'name'))
 })
 
-void t.test('does not warn if the validator checks fields, and accepts non-objects', async (t) => {
+void t.test('starts with a custom keyword whose value is a schema', async (t) => {
+  const macro = (schema: object) => ({ additionalProperties: schema })
+  const ajv = new Ajv({ strict: false }).addKeyword({ keyword: 'values', macro })
+  const validatorCompiler = ({ schema }: any) => ajv.compile(schema)
+  t.strictSame((await serve(t, { receive: { values: text } }, { validatorCompiler })).logs, [])
+})
+
+void t.test('starts if the serializer strips nothing with any schema', async (t) => {
+  const serializerCompiler = () => JSON.stringify
+  t.strictSame((await serve(t, { send: { name } }, { serializerCompiler })).logs, [])
+})
+
+void t.test('starts if the validator checks fields, and accepts non-objects', async (t) => {
   const validatorCompiler = ({ schema }: any) =>
     new Ajv({ strict: false }).compile('type' in schema ? schema : { properties: schema })
   const schemas = { receive: { name: text }, send: User }
@@ -90,7 +129,7 @@ void t.test('does not warn if the validator checks fields, and accepts non-objec
   t.strictSame(logs, [])
 })
 
-void t.test('does not warn if the app has turned validation off', async (t) => {
+void t.test('starts if the app has turned validation off', async (t) => {
   const { logs } = await serve(t, { receive: { name } }, { validatorCompiler: () => () => true })
   t.strictSame(logs, [])
 })
@@ -125,21 +164,20 @@ void t.test('the check changes no verdict of a compiler that chooses by URL', as
 })
 
 void t.test('the check changes no verdict of a compiler that caches by URL', async (t) => {
-  const ajv = new Ajv({ strict: false })
+  const ajv = new Ajv()
   const cache = new Map()
   function ofRoute ({ url, schema }: any) {
-    if (!cache.has(url)) cache.set(url, ajv.compile(schema))
+    if (!cache.has(url)) cache.set(url, ajv.compile(expandShorthand(schema)))
     return cache.get(url)
   }
-  const receive = { type: 'object', properties: { name: text, data: { city: text } } }
-  await checkSharedSchema(t, receive, { ofRoute })
+  await checkSharedSchema(t, { name: text }, { ofRoute })
 })
 
 void t.test("the check gives a coercing compiler nothing under a route's URL", async (t) => {
   const ajv = new Ajv({ strict: false, coerceTypes: true })
   const compiledForRoute: object[] = []
   const receive = { type: 'object', properties: { data: { city: text } } }
-  const { logs } = await startServer(t, (app) => {
+  const starting = startServer(t, (app) => {
     app.setValidatorCompiler(({ url, schema }) => {
       if (url === '/') compiledForRoute.push(schema)
       return ajv.compile(schema)
@@ -147,34 +185,31 @@ void t.test("the check gives a coercing compiler nothing under a route's URL", a
     const route = { schema: { websocket: { receive } }, websocketHandler: { handleIn () {} } }
     addUntyped(app, { '/': route })
   })
+  await t.rejects(starting, refusal('receive', 'city'))
   t.strictSame(compiledForRoute, [{ city: text }], "only the route's own unknown keyword")
-  t.strictSame(logs.map(({ schema }) => schema), ['receive'])
 })
 
 /** Starts an app with its own Ajv, and with the shared schema `Id`. */
-async function listWarnedSchemas (t: Test, ajv: Ajv, receive: object) {
-  const { logs } = await startServer(t, (app) => {
+function startWithAjv (t: Test, ajv: Ajv, receive: object) {
+  return startServer(t, (app) => {
     app.setValidatorCompiler(({ schema }) => ajv.compile(schema))
     app.addSchema({ $id: 'Id', ...text })
     const route = { schema: { websocket: { receive } }, websocketHandler: { handleIn () {} } }
     addUntyped(app, { '/': route })
   })
-  // Ajv also logs that `items` has no `type` beside it.
-  const warnings = logs.filter(({ msg }) => !msg.startsWith('strict mode: missing type'))
-  return warnings.map(({ schema }) => schema)
 }
 
 void t.test("the check resolves shared schemas that the app's Ajv lacks", async (t) => {
   const ajv = new Ajv({ strict: false, coerceTypes: true })
   const receive = { name: text, items: { $ref: 'Id#' } }
-  t.strictSame(await listWarnedSchemas(t, ajv, receive), ['receive'])
+  await t.rejects(startWithAjv(t, ajv, receive), refusal('receive', 'name'))
 })
 
 void t.test("the check adds no $id to the app's Ajv", async (t) => {
   const ajv = new Ajv({ strict: false, coerceTypes: true })
   const Item = { $id: 'Item', type: 'object', properties: { id: { $ref: 'Id#' } } }
   const receive = { name: text, items: { type: 'array', items: Item } }
-  t.strictSame(await listWarnedSchemas(t, ajv, receive), ['receive'])
+  await t.rejects(startWithAjv(t, ajv, receive), refusal('receive', 'name'))
   t.doesNotThrow(() => ajv.addSchema(Item))
 })
 
@@ -189,58 +224,40 @@ void t.test("the check calls a route's own compiler with a URL below the route's
   const route = {
     validatorCompiler, schema: { websocket: { receive } }, websocketHandler: { handleIn () {} }
   }
-  await startServer(t, (app) => addUntyped(app, { '/chat': route }))
+  const starting = startServer(t, (app) => addUntyped(app, { '/chat': route }))
+  await t.rejects(starting, refusal('receive', 'city'))
   t.strictSame(urls, ['/chat/websock-probe', '/chat/websock-probe'])
 })
 
-void t.test('warns of a plain object with a recursive field', async (t) => {
+void t.test('rejects a plain object with a recursive field', async (t) => {
   const ajv = new Ajv({ strict: false, coerceTypes: true })
   const Tree = { $id: 'Tree', type: 'object', properties: { parent: { $ref: 'Tree' } } }
-  t.strictSame(await listWarnedSchemas(t, ajv, { name: text, items: Tree }), ['receive'])
+  await t.rejects(startWithAjv(t, ajv, { name: text, items: Tree }), refusal('receive', 'name'))
 })
 
-const Sku = { $id: 'Sku', type: 'string' }
-
-class SkuSchema {
-  $id = 'Sku'
-  type = 'string'
-}
-
-const FIELDS_WITH_ID: Record<string, object> = {
-  'a field': { sku: Sku },
-  'a field that is named like a keyword': { note: text, items: Sku },
-  'an instance of a class': { sku: new SkuSchema() },
-  'a member of a union': { sku: { anyOf: [Sku, { type: 'null' }] } }
-}
-
-for (const [title, data] of Object.entries(FIELDS_WITH_ID)) {
-  void t.test(`the check does not redirect another route's $ref to ${title}`, async (t) => {
-    const Order = { $id: 'Order', type: 'object', properties: { data } }
-    const Line = { type: 'object', properties: { sku: { $ref: 'Sku' } } }
-    const routeOf = (receive: object) => ({
-      schema: { websocket: { receive } },
-      websocketHandler: { handleIn: (_message: any, _state: any, ws: any) => ws.push('valid') }
-    })
-    const { url, logs } = await startServer(t, (app) => {
-      app.addSchema(Order)
-      addUntyped(app, {
-        '/order': routeOf(Order),
-        '/lines': routeOf({ type: 'array', items: Line })
-      })
-    }, { fastify: { ajv: { customOptions: { strict: false } } } })
-    const warnings = logs.filter(({ msg }) => msg.includes('a plain object of schemas'))
-    t.strictSame(warnings.map(({ route }) => route), ['/order'])
-    const client = await connect(t, url('/lines'))
-    t.equal(await client.ask([{ sku: 'a' }]), 'valid')
-    await t.rejects(client.ask([{ sku: {} }]), /closed 1008/)
+void t.test("the check does not redirect another route's $ref", async (t) => {
+  const values = { keyword: 'values', macro: () => ({ additionalProperties: text }) }
+  const data = { values: { $id: 'Sku', ...text } }
+  const Order = { $id: 'Order', type: 'object', properties: { data } }
+  const Line = { type: 'object', properties: { sku: { $ref: 'Sku' } } }
+  const routeOf = (receive: object) => ({
+    schema: { websocket: { receive } },
+    websocketHandler: { handleIn: (_message: any, _state: any, ws: any) => ws.push('valid') }
   })
-}
+  const { url } = await startServer(t, (app) => {
+    app.addSchema(Order)
+    addUntyped(app, { '/order': routeOf(Order), '/lines': routeOf({ type: 'array', items: Line }) })
+  }, { fastify: { ajv: { customOptions: { strict: false, keywords: [values] } } } })
+  const client = await connect(t, url('/lines'))
+  t.equal(await client.ask([{ sku: 'a' }]), 'valid')
+  await t.rejects(client.ask([{ sku: {} }]), /closed 1008/)
+})
 
-void t.test('the warning names a remedy for each mistake', async (t) => {
-  const { logs } = await serve(t, { send: { 200: User } })
-  t.match(logs[0]?.msg, /fields, wrap it in `Type\.Object\(…\)` or `z\.object\(…\)`/)
-  t.match(logs[0]?.msg, /kinds of message, write a union whose members each require a literal/)
-  t.match(logs[0]?.msg, /status codes, use the schema without its code/)
+void t.test('the error names a remedy for each mistake', async (t) => {
+  const message = await serve(t, { send: { 200: User } }).catch((error) => error.message)
+  t.match(message, /fields, wrap it in `Type\.Object\(…\)`, `z\.object\(…\)`/)
+  t.match(message, /kinds of message, write a union whose members each require a literal/)
+  t.match(message, /status codes, use the schema without its code/)
 })
 
 const Hello = Type.Object({ event: Type.Literal('hello'), name })
@@ -252,7 +269,7 @@ const REMEDIES: Record<string, [schema: object, message: object]> = {
 }
 
 for (const [title, [schema, message]] of Object.entries(REMEDIES)) {
-  void t.test(`the remedy strips undeclared fields and ends the warning: ${title}`, async (t) => {
+  void t.test(`the remedy strips undeclared fields: ${title}`, async (t) => {
     const row = { ...message, passwordHash: 'secret' }
     const { url, logs } = await serve(t, { send: schema }, {}, row)
     const client = await connect(t, url('/'))
@@ -260,7 +277,7 @@ for (const [title, [schema, message]] of Object.entries(REMEDIES)) {
     t.strictSame(logs, [])
   })
 
-  void t.test(`the remedy validates messages and ends the warning: ${title}`, async (t) => {
+  void t.test(`the remedy validates messages: ${title}`, async (t) => {
     const { url, logs } = await startUntyped(t, {
       ...withTypeBox,
       schema: { websocket: { receive: schema, send: schema } },
@@ -303,6 +320,10 @@ const withZodFields = {
     : TypeBoxValidatorCompiler(route)
 }
 
+const withLenientAjv = {
+  validatorCompiler: ({ schema }: any) => new Ajv({ strict: false }).compile(schema)
+}
+
 const objectOf = (properties: object) => ({ type: 'object', properties })
 const same = (value: string): string => value
 
@@ -327,7 +348,13 @@ const SOUND_SCHEMAS: Record<string, [schema: object, route?: object]> = {
       name: { $ref: '#/properties/boss/$defs/user/name' },
       boss: { type: 'object', $defs: { user: { name: text } } }
     }),
-    { validatorCompiler: ({ schema }: any) => new Ajv({ strict: false }).compile(schema) }
+    withLenientAjv
+  ],
+  'definitions under an unknown keyword': [
+    { properties: { name: { $ref: '#/shared/name' } }, shared: { name: text } }, withLenientAjv
+  ],
+  'annotations that resemble schemas': [
+    objectOf({ name: text, a: { 'x-meta': text }, b: { meta: { type: 'secret' } } }), withLenientAjv
   ],
   'fields that are named like keywords': [objectOf({
     name: text,
@@ -352,7 +379,7 @@ const SOUND_SCHEMAS: Record<string, [schema: object, route?: object]> = {
 }
 
 for (const [title, [schema, route]] of Object.entries(SOUND_SCHEMAS)) {
-  void t.test(`strips and validates without a warning: ${title}`, async (t) => {
+  void t.test(`starts, strips and validates: ${title}`, async (t) => {
     const { url, logs } = await serve(t, { receive: schema, send: schema }, route)
     const client = await connect(t, url('/'))
     t.strictSame(await client.nextJson(), { name: 'ann' })
@@ -361,3 +388,9 @@ for (const [title, [schema, route]] of Object.entries(SOUND_SCHEMAS)) {
     t.strictSame(logs, [])
   })
 }
+
+void t.test("a procedure starts with a shorthand for the app's own compilers", async (t) => {
+  const shape = { name: text }
+  const schemas = { input: shape, output: shape, message: shape, errors: { TAKEN: shape } }
+  t.strictSame((await serveJoin(t, schemas, withShorthand)).logs, [])
+})

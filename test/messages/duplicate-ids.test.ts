@@ -4,7 +4,7 @@ import t, { type Test } from 'tap'
 import { Type, type TSchema } from 'typebox'
 import { createCaller } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'
-import { startServer, type LogLine } from '../helpers/server.ts'
+import { startServer } from '../helpers/server.ts'
 import { procedure } from '../procedures/server.ts'
 
 type Case = [route: object, ...shared: object[]]
@@ -38,7 +38,7 @@ function start (t: Test, [route, ...shared]: Case) {
   })
 }
 
-const idsOf = (logs: readonly LogLine[]) => logs.map(({ id }) => id)
+const refusal = (message: RegExp) => ({ code: 'FST_WEBSOCK_INVALID_SCHEMA', message })
 
 const AMBIGUOUS: Record<string, Case> = {
   receive: [messages({ receive: Trees })],
@@ -80,10 +80,8 @@ const AMBIGUOUS: Record<string, Case> = {
 }
 
 for (const [name, given] of Object.entries(AMBIGUOUS)) {
-  void t.test(`warns once of two schemas with one id: ${name}`, async (t) => {
-    const { logs } = await start(t, given)
-    t.strictSame(idsOf(logs), ['Person'])
-    t.match(logs[0], { level: 40, route: '/first', msg: /\/first.*"Person" its own id/ })
+  void t.test(`rejects two schemas with one id: ${name}`, async (t) => {
+    await t.rejects(start(t, given), refusal(/\/first.*`\$id` \("Person"\).*its own id/))
   })
 }
 
@@ -93,7 +91,22 @@ const Module = Type.Module({
 })
 const { properties, ...keywords } = Person
 const Code = { $id: 'Code', type: ['string'], nullable: true }
+const untyped = () => ({
+  $id: 'Person', properties: { name: { maxLength: 9 }, tags: { items: { minimum: 0 } } }
+})
+const withRole = (role: object) => ({ ...Person, properties: { role } })
 const UNAMBIGUOUS: Record<string, Case> = {
+  'a copy into which the serializer writes types': [join({ output: untyped() }), untyped()],
+  'such a copy beside a reference': [messages({ send: union(untyped(), reference) }), untyped()],
+  'another order of types and values': [
+    join({ input: withRole({ type: ['string', 'null'], enum: ['a', null] }) }),
+    withRole({ type: ['null', 'string'], enum: [null, 'a'] })
+  ],
+  'an extension of OpenAPI': [join({ output: { ...Person, 'x-internal': true } }), Person],
+  'a default without a prototype': [
+    join({ output: withRole({ type: 'object', default: Object.create(null) }) }),
+    withRole({ type: 'object', default: {} })
+  ],
   'equal copies': [messages({ receive: union(Tree(Type.String()), Tree(Type.String())) })],
   'a module': [messages({ receive: union(Module.Person, Type.Optional(Module.Team)) })],
   'other annotations': [messages({
@@ -112,25 +125,22 @@ const UNAMBIGUOUS: Record<string, Case> = {
 }
 
 for (const [name, given] of Object.entries(UNAMBIGUOUS)) {
-  void t.test(`does not warn of ${name}`, async (t) => {
+  void t.test(`starts with ${name}`, async (t) => {
     t.strictSame((await start(t, given)).logs, [])
   })
 }
 
 void t.test('names each ambiguous id', async (t) => {
   const send = union(Me, reference, { ...Me, $id: 'Guest' }, { $ref: 'Guest#' })
-  const { logs } = await start(t, [messages({ send }), Person, { ...Person, $id: 'Guest' }])
-  t.strictSame(idsOf(logs), ['Person', 'Guest'])
+  const starting = start(t, [messages({ send }), Person, { ...Person, $id: 'Guest' }])
+  await t.rejects(starting, refusal(/`schema\.websocket\.send`.*\("Person", "Guest"\)/))
 })
 
-void t.test('createCaller warns of a procedure that no route has', async (t) => {
-  const declare = ($id: string) => procedure.query({ input: { ...Me, $id }, handler () {} })
-  const mounted = declare('Person')
-  const route = { websocketHandler: { procedures: { mounted } } }
-  const { app, logs } = await start(t, [route, Person, { ...Person, $id: 'Guest' }])
-  const caller: any = createCaller({ mounted, direct: declare('Guest') }, { server: app })
-  for (const path of ['mounted', 'direct', 'direct']) await caller[path]({})
-  t.strictSame(logs.map((line) => line.route ?? line['procedure']), ['/first', 'direct'])
+void t.test('createCaller rejects a procedure that no route has', async (t) => {
+  const direct = procedure.query({ input: Me, handler () {} })
+  const { app } = await start(t, [messages({}), Person])
+  const caller: any = createCaller({ direct }, { server: app })
+  await t.rejects(async () => caller.direct({}), refusal(/`procedures\.direct\.input`.*"Person"/))
 })
 
 void t.test('an object that contains itself fails with the usual error', async (t) => {

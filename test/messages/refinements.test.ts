@@ -1,4 +1,4 @@
-// `Type.Refine` of TypeBox: applied by TypeBox's compiler, and reported if Ajv ignores it.
+// `Type.Refine` of TypeBox: applied by TypeBox's compiler, and rejected if Ajv ignores it.
 import { Type, TypeBoxValidatorCompiler, type TSchema } from '@fastify/type-provider-typebox'
 import Ajv from 'ajv'
 import t, { type Test } from 'tap'
@@ -7,7 +7,7 @@ import { createCaller, typed } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/engines/memory-engine.ts'
 import { connect } from '../helpers/client.ts'
 import { pick, randomFrom, runs, type Random } from '../helpers/random.ts'
-import { addUntyped, startServer, type App, type LogLine } from '../helpers/server.ts'
+import { addUntyped, startServer, type App } from '../helpers/server.ts'
 import { outcomeOf, serve, type Compiler } from '../procedures/libraries.ts'
 import { procedure } from '../procedures/server.ts'
 
@@ -151,6 +151,7 @@ void t.test('a refined reference is serialized and documented like a plain one',
   const observe = async (schema: TSchema): Promise<unknown[]> => {
     const { app, url } = await startServer(t, async (app) => {
       await app.register(asyncapi)
+      app.setValidatorCompiler(typeBox as never)
       addShared(app)
       addUntyped(app, {
         '/': {
@@ -160,10 +161,10 @@ void t.test('a refined reference is serialized and documented like a plain one',
       })
     })
     const client = await connect(t, url('/'))
-    return [await client.askJson({ ...BANNED, secret: 1 }), app.asyncapi().channels]
+    return [await client.askJson({ ...VALID, secret: 1 }), app.asyncapi().channels]
   }
   const refined = await observe(withoutSpam(Type.Ref('Command')))
-  t.strictSame(refined[0], BANNED)
+  t.strictSame(refined[0], VALID)
   t.strictSame(refined, await observe(Type.Ref('Command')))
 })
 
@@ -240,22 +241,19 @@ void t.test('refinements anywhere in a schema mean the same as in a REST body', 
 const File = Type.Refine(Type.String(), (file) => file.endsWith('.txt'))
 const Open = Type.Object({ op: Type.Literal('open'), file: File })
 
-function warningsOf (logs: readonly LogLine[]): string[] {
-  return logs.map(({ msg, route, schema, procedure, field }) =>
-    /`Type\.Refine` that checks nothing.*`TypeBoxValidatorCompiler`/.test(msg)
-      ? [route ?? procedure, schema ?? field].join(' ')
-      : msg)
+function refusal (name: string): object {
+  return {
+    code: 'FST_WEBSOCK_INVALID_SCHEMA',
+    message: new RegExp(`${name}\`.*Refine\` that checks nothing.*\`TypeBoxValidatorCompiler\``)
+  }
 }
 
-async function warningsAtStartup (
-  t: Test, websocket: object, setUp?: (app: App) => unknown
-): Promise<string[]> {
-  const { logs } = await startServer(t, (app) => {
+function start (t: Test, websocket: object, setUp?: (app: App) => unknown) {
+  return startServer(t, (app) => {
     setUp?.(app)
     const websocketHandler = { handleIn () {}, handleInfo () {} }
     addUntyped(app, { '/': { schema: { websocket }, websocketHandler } })
   })
-  return warningsOf(logs)
 }
 
 function use (compiler: Compiler): (app: App) => unknown {
@@ -264,21 +262,18 @@ function use (compiler: Compiler): (app: App) => unknown {
 
 const ajvWith = (options: object): Compiler => ({ schema }) => new Ajv(options).compile(schema)
 
-void t.test('the default validator warns about each refined schema of incoming data', async (t) => {
-  const websocket = { receive: Open, answer: Open, info: Open, send: Open }
-  t.strictSame(await warningsAtStartup(t, websocket), ['/ receive', '/ answer', '/ info'])
+void t.test('the default validator rejects each refined schema of incoming data', async (t) => {
+  for (const key of ['receive', 'answer', 'info']) {
+    await t.rejects(start(t, { [key]: Open }), refusal(key))
+  }
+  const open = procedure.query({ input: Open, handler () {} })
+  await t.rejects(serve(t, 'typebox', { open }), refusal('procedures.open.input'))
 })
 
-void t.test('a refined `input` logs one warning, for all codecs and callers', async (t) => {
-  const json = { opcode: 'text', encode: JSON.stringify, decode: JSON.parse }
-  const codec = { v1: json, v2: json }
-  const { caller, logs } = await serve(t, 'typebox', {
-    open: procedure.query({ input: Open, handler: () => 'accepted' }),
-    read: procedure.query({ output: Open, handler () {} })
-  }, { options: { codec }, clientOptions: { codec } })
-  t.strictSame(warningsOf(logs), ['open input'])
-  t.equal(await caller.open({ op: 'open', file: 'a.key' }), 'accepted')
-  t.equal(logs.length, 1)
+void t.test('a refined schema of outgoing data starts', async (t) => {
+  t.strictSame((await start(t, { send: Open })).logs, [])
+  const read = procedure.query({ output: Open, handler () {} })
+  t.strictSame((await serve(t, 'typebox', { read })).logs, [])
 })
 
 const SharedOpen = Type.Object({ file: File }, { $id: 'Open' })
@@ -288,6 +283,7 @@ const IGNORED: Record<string, [receive: object, setUp?: (app: App) => unknown]> 
   'in several members of a union': [Type.Union([Open, withoutSpam(Say)])],
   'around a recursive union': [Filter],
   'around a reference to a shared union': [withoutSpam(Type.Ref('Command')), addShared],
+  'that alone restricts a member': [Type.Union([Say, withoutSpam(Type.Unsafe({}))])],
   'in a definition': [Type.Cyclic({ Files: Type.Array(Type.Ref('File')), File }, 'Files')],
   'in a record of tuples': [Type.Record(Type.String(), Type.Tuple([File]))],
   'in a schema that is also shared': [SharedOpen, (app) => app.addSchema(SharedOpen)],
@@ -296,8 +292,8 @@ const IGNORED: Record<string, [receive: object, setUp?: (app: App) => unknown]> 
 }
 
 for (const [name, [receive, setUp]] of Object.entries(IGNORED)) {
-  void t.test(`warns once about a refinement ${name}`, async (t) => {
-    t.strictSame(await warningsAtStartup(t, { receive }, setUp), ['/ receive'])
+  void t.test(`rejects a refinement ${name}`, async (t) => {
+    await t.rejects(start(t, { receive }, setUp), refusal('receive'))
   })
 }
 
@@ -306,7 +302,7 @@ const translating: Compiler = ({ schema }) => new Ajv()
   .addKeyword({ keyword: 'refined', validate: (_: unknown, file: string) => file.endsWith('.txt') })
   .compile({ ...schema, refined: '~refine' in schema })
 
-const SILENT: Record<string, [receive: object, setUp?: (app: App) => unknown]> = {
+const APPLIED: Record<string, [receive: object, setUp?: (app: App) => unknown]> = {
   "a refinement under TypeBox's compiler": [Open, use(typeBox)],
   'a refinement under a compiler that gives other schemas to Ajv': [Open, use(byKind)],
   'a refinement that a compiler translates for Ajv': [File, use(translating)],
@@ -317,13 +313,8 @@ const SILENT: Record<string, [receive: object, setUp?: (app: App) => unknown]> =
   'a field with the name `~refine`': [Type.Object({ '~refine': Type.String() })]
 }
 
-for (const [name, [receive, setUp]] of Object.entries(SILENT)) {
-  void t.test(`does not warn about ${name}`, async (t) => {
-    t.strictSame(await warningsAtStartup(t, { receive }, setUp), [])
+for (const [name, [receive, setUp]] of Object.entries(APPLIED)) {
+  void t.test(`starts with ${name}`, async (t) => {
+    t.strictSame((await start(t, { receive }, setUp)).logs, [])
   })
 }
-
-void t.test('the warning about an open member names the refinement that opens it', async (t) => {
-  const Bytes = Type.Refine(Type.Unsafe({}), (value) => value instanceof Uint8Array)
-  t.strictSame(await warningsAtStartup(t, { receive: Type.Union([Say, Bytes]) }), ['/ receive'])
-})

@@ -60,9 +60,9 @@ async function buildAndServe (
     return startServer(t, routes, { fastify })
   }
 
-  const build = await start({ readMode: false, storeFunction })
+  await start({ readMode: false, storeFunction })
   const production = await start({ readMode: true, restoreFunction })
-  return { ...production, missingFiles, buildLogs: build.logs }
+  return { ...production, missingFiles }
 }
 
 const text = { type: 'string' }
@@ -73,7 +73,16 @@ function objectOf (properties: object) {
 }
 
 /** With these options, the app's Ajv validates messages, and ignores unknown keywords. */
-const LENIENT = { strict: false, coerceTypes: false, useDefaults: false, removeAdditional: false }
+const LENIENT = {
+  strict: false,
+  coerceTypes: false,
+  useDefaults: false,
+  removeAdditional: false,
+  keywords: [{ keyword: 'values', macro: (schema: object) => ({ additionalProperties: schema }) }]
+}
+
+/** It resembles a plain object of schemas, so the plugin probes the validator compiler. */
+const PROBED = { values: text }
 
 /** Returns a route that requires a string as `name`, and replies with its verdict. */
 function verdictRoute (data: object): UntypedRoute {
@@ -91,7 +100,7 @@ function verdictRoute (data: object): UntypedRoute {
 const FIELDS: Record<string, object> = {
   'an open field': {},
   'an annotation that resembles a schema': { 'x-meta': { type: 'secret' } },
-  'a plain object of schemas': { city: text }
+  'a custom keyword that is probed': PROBED
 }
 
 for (const nameOf of [nameByRoute, nameWithHash]) {
@@ -106,7 +115,7 @@ for (const nameOf of [nameByRoute, nameWithHash]) {
     })
   }
 
-  void t.test(`${nameOf.name}: another route still strips after the warning`, async (t) => {
+  void t.test(`${nameOf.name}: another route still strips after a probe`, async (t) => {
     const codec = { opcode: 'text', encode: JSON.stringify, decode: JSON.parse } as const
     const user: UntypedRoute = {
       schema: { websocket: { receive: objectOf({ name: text }), send: objectOf({ name: text }) } },
@@ -120,11 +129,10 @@ for (const nameOf of [nameByRoute, nameWithHash]) {
       app.post('/rest', { schema: { body: text } }, async () => 'ok')
       addUntyped(app, {
         '/user': { ...user, ...own },
-        '/mistake': { ...verdictRoute({ city: text }), ...own }
+        '/probed': { ...verdictRoute(PROBED), ...own }
       })
     }
-    const { url, buildLogs } = await buildAndServe(t, nameOf, routes, LENIENT)
-    t.strictSame(buildLogs.map(({ route }) => route), ['/mistake'])
+    const { url } = await buildAndServe(t, nameOf, routes, LENIENT)
     const client = await connect(t, url('/user'))
     t.strictSame(await client.nextJson(), { name: ROW.name })
   })
@@ -142,9 +150,8 @@ for (const [title, clean] of Object.entries(URL_CLEANERS)) {
     void t.test(`${pattern} keeps its validator if files are named with ${title}`, async (t) => {
       const nameOf = (definition: Definition) =>
         nameByRoute({ ...definition, url: definition.url && clean(definition.url) })
-      const routes = (app: App) => addUntyped(app, { [pattern]: verdictRoute({ city: text }) })
-      const { url, buildLogs } = await buildAndServe(t, nameOf, routes, LENIENT)
-      t.strictSame(buildLogs.map(({ route }) => route), [pattern])
+      const routes = (app: App) => addUntyped(app, { [pattern]: verdictRoute(PROBED) })
+      const { url } = await buildAndServe(t, nameOf, routes, LENIENT)
       const client = await connect(t, url(path))
       t.equal(await client.ask({ name: 'ann', data: {} }), 'valid')
       t.equal(await client.ask({ name: {}, data: {} }), 'invalid')

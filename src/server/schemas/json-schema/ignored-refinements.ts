@@ -3,20 +3,17 @@ import type { MessageCompilers, ValidateFunction } from '../compilers.ts'
 import { isRefined } from './refinements.ts'
 import { someSubschema, type SchemaObject } from './subschemas.ts'
 
-/** The end of a warning whose subject is a schema. */
-export const IGNORED_REFINEMENT = 'has a `Type.Refine` that checks nothing, because Ajv ignores ' +
-  'it: set `TypeBoxValidatorCompiler` of @fastify/type-provider-typebox as the validator ' +
-  'compiler, or make the check in the handler'
+const IGNORED_REFINEMENT = 'it has a `Type.Refine` that checks nothing, because Ajv ignores it. ' +
+  'Set `TypeBoxValidatorCompiler` of @fastify/type-provider-typebox as the validator compiler, ' +
+  'or move the check into the handler'
 
 /**
- * Returns compilers that call `onIgnored` whenever Ajv has compiled a refinement of TypeBox.
+ * Returns compilers that throw if Ajv has compiled a refinement of TypeBox.
  *
  * Only the compiled function shows who validates: a compiler of the app may use TypeBox for some
  * schemas and Ajv for others, and one that modifies data is replaced by our own Ajv.
  */
-export function watchRefinements (
-  compilers: MessageCompilers, onIgnored: () => void
-): MessageCompilers {
+export function requireRefinements (compilers: MessageCompilers): MessageCompilers {
   return {
     ...compilers,
     validator (part, whole) {
@@ -25,7 +22,7 @@ export function watchRefinements (
       // The app's compiler may have translated the refinements. Fastify's may have compiled the
       // copy that `addSchema` has made of this schema, which has lost them.
       const compiled = compilers.hasCustomValidator ? validate.schema : part as SchemaObject
-      if (usesRefinement(compiled, compilers)) onIgnored()
+      if (usesRefinement(compiled, compilers)) throw new TypeError(IGNORED_REFINEMENT)
       return validate
     }
   }

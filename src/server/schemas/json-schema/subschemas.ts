@@ -41,15 +41,17 @@ export function toObject (schema: unknown): SchemaObject {
 
 /** Converts a builder of fluent-json-schema to JSON Schema, as Fastify does. */
 export function fromFluent<T> (schema: T): T | object {
-  const isBuilder = isRecord(schema) &&
-    (schema.isFluentSchema === true || Reflect.get(schema, kFluentSchema) === true)
-  if (!isBuilder) return schema
+  if (!isRecord(schema) || !isFluentBuilder(schema)) return schema
   const converted = schemasByBuilder.get(schema) ?? schema.valueOf()
   // Other builders are converted for each use, because a compiler may edit the schema it gets.
   if (someSubschema(toObject(converted), (part) => '$id' in part)) {
     schemasByBuilder.set(schema, converted)
   }
   return converted
+}
+
+export function isFluentBuilder (schema: SchemaObject): boolean {
+  return schema.isFluentSchema === true || Reflect.get(schema, kFluentSchema) === true
 }
 
 export function hasSubschemas (keyword: string): boolean {
