@@ -160,6 +160,12 @@ void t.test('the keywords of the union itself apply', async (t) => {
   t.equal(await reach({ ...VALID, token: '' }), 'handleInvalid')
 })
 
+void t.test('a member that forbids the field keeps its own messages', async (t) => {
+  const { reach } = await serve(t, besideRemove({ ...Login, additionalProperties: false }))
+  t.equal(await reach(INVALID), 'handleInvalid')
+  t.equal(await reach({ token: '' }), 'handleIn')
+})
+
 void t.test('a message may match any member that lists its literal', async (t) => {
   const ByName = Type.Object({ type: Type.Literal('remove'), name: Type.String() })
   const { reach } = await serve(t, Type.Union([Remove, ByName, Login]))

@@ -116,10 +116,10 @@ void t.test('the compiler of TypeBox 0.34 gets the same other warnings as Ajv', 
         }
       })
     })
-    await (await connect(t, url('/'))).ask({ event: 'pay' })
+    await (await connect(t, url('/'))).ask({ event: 'pay', cents: 1 })
     return logs.map(({ msg }) => msg)
   }
   const expected = await warningsWith()
-  t.equal(expected.length, 3)
+  t.equal(expected.length, 2)
   t.strictSame(await warningsWith(typebox), expected)
 })

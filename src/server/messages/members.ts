@@ -51,8 +51,12 @@ function keysOfField (parts: readonly Located[], field: string): string[] | unde
     const hasFields = type === undefined || [type].flat().some(isContainerType)
     if (!hasFields) return []
     const fields = Array.isArray(prefixItems) ? prefixItems : toObject(properties)
-    if (!Object.hasOwn(fields, field)) return undefined
-    return keysOfValue(enter(toObject(Reflect.get(fields, field)), part))
+    if (Object.hasOwn(fields, field)) {
+      return keysOfValue(enter(toObject(Reflect.get(fields, field)), part))
+    }
+    const isClosed = type === 'object' && part.schema.additionalProperties === false &&
+      part.schema.patternProperties === undefined
+    return isClosed ? [] : undefined
   }).find((keys) => keys !== undefined)
 }
 
