@@ -31,7 +31,7 @@ function serve (t: Test, websocket: object, route: object = {}, message: object 
 }
 
 /** Matches the error for the plain object with these keys. */
-function refusal (schema: string, keys: string): object {
+function refusal (schema: string, keys: string) {
   return {
     code: 'FST_WEBSOCK_INVALID_SCHEMA',
     message: new RegExp(`${schema}\` cannot be compiled: \`{ ${keys} }\` is a plain object of`)

@@ -241,7 +241,7 @@ void t.test('refinements anywhere in a schema mean the same as in a REST body', 
 const File = Type.Refine(Type.String(), (file) => file.endsWith('.txt'))
 const Open = Type.Object({ op: Type.Literal('open'), file: File })
 
-function refusal (name: string): object {
+function refusal (name: string) {
   return {
     code: 'FST_WEBSOCK_INVALID_SCHEMA',
     message: new RegExp(`${name}\`.*Refine\` that checks nothing.*\`TypeBoxValidatorCompiler\``)

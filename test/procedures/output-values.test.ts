@@ -145,22 +145,19 @@ void t.test('warns of a schema that cannot strip', async (t) => {
   t.strictSame(warningsOf(logs), ['me output'])
 })
 
-void t.test('warns at startup of schemas without their Type.Object', async (t) => {
+void t.test('rejects only the schemas that lack their Type.Object', async (t) => {
   const shape = { name: Type.String() }
   const handler = (): unknown => USER
+  const nested = procedure.query({ output: Type.Array({ user: shape } as never), handler })
+  await t.rejects(serve(t, 'typebox', { nested }), {
+    code: 'FST_WEBSOCK_INVALID_SCHEMA', message: /nested\.output.*`\{ user \}`.*Type\.Object/
+  })
   const { logs } = await serve(t, 'typebox', {
-    root: procedure.query({ output: shape, handler }),
-    nested: procedure.query({ output: Type.Array({ user: shape } as never), handler }),
-    room: procedure.join({ message: shape, handler }),
-    failing: procedure.query({ errors: { NO: shape }, handler }),
     wrapped: procedure.query({ output: Type.Object({ type: Type.Object(shape) }), handler }),
     untyped: procedure.query({ output: { properties: shape }, handler }),
     anything: procedure.query({ output: {}, handler })
   })
-  t.strictSame(warningsOf(logs), [
-    'root output', 'nested output', 'room message', 'failing errors.NO'
-  ])
-  t.match(logs[0]?.msg, /`\{ name \}`.*Type\.Object/)
+  t.strictSame(logs, [])
 })
 
 const ANYTHING: Record<string, [Library, object]> = {
