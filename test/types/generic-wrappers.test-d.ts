@@ -48,7 +48,7 @@ export function defineStateful<State> (websocketHandler: WebsocketHandler<{ Stat
 }
 
 export const defineSmall: DefineWebsocketRoute<FastifyTypeProviderDefault> = (route) =>
-  defineWebsocketRoute({ ...route, websocketOptions: { maxMessageBytes: 100 } })
+  ({ ...defineWebsocketRoute(route), websocketOptions: { maxMessageBytes: 100 } })
 
 export function toOptions (options: WebsocketShorthandOptions): RouteShorthandOptions {
   app.get('/', options)
