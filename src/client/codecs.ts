@@ -1,4 +1,5 @@
 import { isCodec, plainJson, type AnyCodec } from '../wire/codec.ts'
+import { buildCheckCarried } from '../wire/values.ts'
 
 /** The payload of a text frame or a binary frame. */
 export type Payload = string | Uint8Array<ArrayBuffer>
@@ -14,12 +15,14 @@ export class Codecs {
   /** The subprotocols to offer. Undefined when there is a single codec. */
   readonly protocols: string[] | undefined
   readonly #codecs: readonly AnyCodec[]
+  readonly #encoders: ReadonlyArray<(message: unknown) => Payload>
   /** The index of the codec of the current connection. */
   #current = 0
 
   constructor (option: AnyCodec | Readonly<Record<string, AnyCodec>> = plainJson) {
     this.protocols = isCodec(option) ? undefined : Object.keys(option)
     this.#codecs = isCodec(option) ? [option] : Object.values(option)
+    this.#encoders = this.#codecs.map(buildEncode)
   }
 
   /** Switches to the codec of the negotiated subprotocol, or else to the first codec. */
@@ -27,9 +30,9 @@ export class Codecs {
     this.#current = Math.max(0, this.protocols?.indexOf(protocol) ?? 0)
   }
 
-  /** Throws what a codec throws. */
+  /** Throws what a codec throws, and a TypeError for a value that a codec would lose. */
   encode (message: unknown): Encodings {
-    return this.#codecs.map((codec) => toOwnPayload(codec.encode(message)))
+    return this.#encoders.map((encode) => encode(message))
   }
 
   /** Returns the encoding for the current connection. */
@@ -45,6 +48,16 @@ export class Codecs {
       throw new TypeError(`Received a ${opcode} frame, but the codec expects ${codec.opcode}`)
     }
     return codec.decodeAll?.(payload as never) ?? [codec.decode?.(payload as never)]
+  }
+}
+
+function buildEncode (codec: AnyCodec): (message: unknown) => Payload {
+  const encode = (message: unknown): Payload => toOwnPayload(codec.encode(message))
+  if (codec === plainJson) return encode
+  const checkCarried = buildCheckCarried(encode)
+  return (message) => {
+    checkCarried(message)
+    return encode(message)
   }
 }
 

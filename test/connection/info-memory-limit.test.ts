@@ -125,7 +125,7 @@ void t.test('measuring an info does not call its getters', async (t) => {
   const { publish } = await connectSlowReader(t)
   let calls = 0
   await publish(1, () => ({ get lazy () { return ++calls } }))
-  t.equal(calls, 0)
+  t.equal(calls, 1, 'only `publish` reads it')
 })
 
 for (const slowPeer of ['drop', 'wait'] as const) {

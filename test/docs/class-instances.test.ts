@@ -80,12 +80,11 @@ function serveItems (t: Test, init: (args: unknown, ws: any) => any, websock?: W
 
 const COPIES: Record<string, [sent: object, copy: object]> = {
   'only the result of toJSON': [new ItemWithToJson(), { title: 'Milk' }],
-  'fields, but no getter of an array or null': [new Item(), { id: '7', title: 'Milk' }],
   'all of an object literal': [WHOLE, WHOLE]
 }
 
 for (const [title, [sent, copy]] of Object.entries(COPIES)) {
-  void t.test(`another node receives ${title}`, async (t) => {
+  void t.test(`every node receives ${title}`, async (t) => {
     const network = new MemoryNetwork()
     async function startSubscriber () {
       const engine = network.createEngine()
@@ -97,7 +96,7 @@ for (const [title, [sent, copy]] of Object.entries(COPIES)) {
     const here = await startSubscriber()
     const there = await startSubscriber()
     here.app.websock.broadcast('items', sent)
-    t.strictSame(await here.client.nextJson(), WHOLE)
+    t.strictSame(await here.client.nextJson(), copy)
     t.strictSame(await there.client.nextJson(), copy)
   })
 
@@ -126,7 +125,7 @@ class Account {
 
 const OUTPUTS: Record<string, [output: any, options: object, received: object]> = {
   'z.object bypasses': [Payment, {}, UNMASKED],
-  'typed() with MessagePack bypasses': [typed(), { codec: msgpack }, UNMASKED],
+  'typed() with MessagePack applies': [typed(), { codec: msgpack }, MASKED],
   'typed() with JSON applies': [typed(), {}, MASKED]
 }
 

@@ -62,7 +62,7 @@ function startSending (t: Test, value: unknown, websocketOptions = {}): Promise<
 
 void t.test('the error for a Map advises a conversion', async (t) => {
   const scores = new Map([['ann', 1]])
-  t.match(await failureOf(t, await startSending(t, scores)), /Map: convert it to a plain object/)
+  t.match(await failureOf(t, await startSending(t, scores)), /the Map: convert it/)
 
   const { url } = await startSending(t, Object.fromEntries(scores))
   t.equal(await ask(t, url('/'), 'hello'), '{"ann":1}')

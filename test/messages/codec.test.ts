@@ -101,7 +101,7 @@ void t.test('a codec gets bigints, bytes, maps and Infinity unchanged', async (t
     parts: [{ id: 2n ** 63n - 1n, body: Uint8Array.of(1) }],
     more: [new Map([['a', -0]]), new Set([1]), Float32Array.of(0.5), new ArrayBuffer(2), true]
   }
-  const message = { ...order, closed: new Map([['secret', 1]]), none: 5 }
+  const message = { ...order, closed: { secret: 1 }, none: 5 }
   const server = await startUntyped(t, {
     websocketOptions: { codec },
     schema: { websocket: { send } },

@@ -3,8 +3,7 @@ import { Type } from 'typebox'
 import * as v from 'valibot'
 import { z } from 'zod'
 import { topic } from '../../src/index.ts'
-import { until } from '../helpers/until.ts'
-import { outcomeOf, serve, warningsOf } from './libraries.ts'
+import { outcomeOf, serve } from './libraries.ts'
 import { procedure } from './server.ts'
 
 /* tap fails a test that leaves a rejection unhandled. */
@@ -22,7 +21,6 @@ void t.test('a rejected promise that fails its schema is logged', async (t) => {
   })
   t.equal((await outcomeOf(api.get())).statusCode, 500)
   t.equal((await outcomeOf(api.late())).statusCode, 500)
-  t.strictSame(warningsOf(logs), ['get output/user', 'late output/users/0'])
   t.equal(logs.filter(({ msg }) => REJECTED.test(String(msg))).length, 2)
 })
 
@@ -34,24 +32,21 @@ const LENIENT = [
 ] as const
 
 for (const [library, schema] of LENIENT) {
-  void t.test(`${library}: a value that the schema turns into {} is reported`, async (t) => {
+  void t.test(`${library}: a value that the schema turns into {} fails the call`, async (t) => {
     const returning = (create: () => unknown): object =>
       procedure.query({ output: schema, handler: () => ({ rows: [{}, create()] }) as never })
     class Row {}
-    const { api, logs } = await serve(t, library, {
+    const { caller } = await serve(t, library, {
       promise: returning(failToLoad),
       file: returning(() => new Blob(['a'])),
       generator: returning(function * () {}),
       map: returning(() => new Map([['name', 'Ada']])),
-      emptyMap: returning(() => library === 'typebox' ? {} : new Map()),
       instance: returning(() => new Row())
     })
-    for (const name of ['promise', 'file', 'generator', 'map', 'emptyMap', 'instance']) {
-      t.strictSame(await api[name](), { rows: [{}, {}] })
+    for (const name of ['promise', 'file', 'generator', 'map']) {
+      await t.rejects(caller[name](), { cause: { message: /at (output\/)?rows\/1: / } }, name)
     }
-    t.strictSame(warningsOf(logs), [
-      'promise output/rows/1', 'file output/rows/1', 'generator output/rows/1', 'map output/rows/1'
-    ])
+    t.strictSame(await caller.instance(), { rows: [{}, {}] })
   })
 }
 
@@ -66,40 +61,13 @@ void t.test('a promise that the schema strips or reads is not reported', async (
   t.strictSame(logs, [])
 })
 
-void t.test('a promise or a file in a stored message is reported', async (t) => {
+void t.test('a promise in a stored message fails the call', async (t) => {
   const feed = topic<object>('feed', { keep: { messages: 10, ms: 60_000 } })
   const { api, logs } = await serve(t, 'zod', {
     post: procedure.mutation({
-      async handler (_input, call) {
-        await call.append(feed, { author: failToLoad(), image: new Blob(['a']), error: Error('e') })
-      }
+      handler: (_input, call) => call.append(feed, { author: failToLoad(), more: failToLoad() })
     })
   })
-  await api.post()
-  await until(() => logs.length === 2)
-  t.match(logs[0]?.msg, /: author \(Promise\), image \(Blob\)$/)
-  t.match(logs[1], { msg: REJECTED, err: { message: 'the database is down' } })
-})
-
-void t.test('a promise or NaN in an input is reported once, and the call goes on', async (t) => {
-  const echo = (): object =>
-    procedure.query({ input: z.object({ tags: z.array(z.any()) }), handler: (input) => input })
-  const { api, caller, logs } = await serve(t, 'zod', { a: echo(), b: echo(), c: echo() })
-  class Tag {}
-  for (let round = 0; round < 2; round++) {
-    t.strictSame(await api.a({ tags: ['x', Promise.resolve('y')] }), { tags: ['x', {}] })
-    t.strictSame(await caller.b({ tags: [NaN, NaN] }), { tags: [null, null] })
-    t.strictSame(await api.c({ tags: [new Tag(), null, {}] }), { tags: [{}, null, {}] })
-  }
-  t.strictSame(warningsOf(logs), ['a input/tags/1', 'b input/tags/0'])
-  t.match(logs, [{ msg: /await it/ }, { msg: /NaN or Infinity/ }])
-})
-
-void t.test('undefined is reported in an array of an input, but not in a field', async (t) => {
-  const echo = (): object => procedure.query({ input: z.any(), handler: (input) => input })
-  const { api, caller, logs } = await serve(t, 'zod', { a: echo(), b: echo(), c: echo() })
-  t.strictSame(await api.a({ ids: [1, undefined] }), { ids: [1, null] })
-  t.strictSame(await caller.b([undefined]), [null])
-  t.strictSame(await api.c({ id: undefined, ids: [null] }), { ids: [null] })
-  t.strictSame(warningsOf(logs), ['a input/ids/1', 'b input/0'])
+  t.equal((await outcomeOf(api.post())).statusCode, 500)
+  t.match(logs, [{ err: { message: /message\/author .*await it/ } }])
 })

@@ -1,14 +1,12 @@
-import { decode, encode } from '@msgpack/msgpack'
 import t from 'tap'
 import { Type } from 'typebox'
 import * as v from 'valibot'
 import { z } from 'zod'
 import { typed } from '../../src/index.ts'
-import { outcomeOf, serve, warningsOf, type Compiler, type Library } from './libraries.ts'
+import { serve, type Compiler, type Library } from './libraries.ts'
 import { procedure } from './server.ts'
 
 const echo = (input: unknown): unknown => input
-const file = new File(['abc'], 'ann.png')
 
 void t.test('a root schema that yields undefined replaces the input', async (t) => {
   const handler = (input: unknown): string => typeof input
@@ -31,79 +29,6 @@ void t.test('the result of a validator without `value` leaves the input unchange
   t.strictSame(await api.get({ id: 'a', more: 1 }), { id: 'a', more: 1 })
 })
 
-const PROFILES: Record<Library, object> = {
-  typebox: Type.Union([
-    Type.Object({
-      kind: Type.Literal('full'),
-      avatar: Type.Optional(Type.Any()),
-      posts: Type.Optional(Type.Array(Type.Object({ images: Type.Array(Type.Any()) }))),
-      picked: Type.Optional(Type.Object({ path: Type.String() }))
-    }),
-    Type.Object({ kind: Type.Literal('name') })
-  ]),
-  zod: z.discriminatedUnion('kind', [
-    z.object({
-      kind: z.literal('full'),
-      avatar: z.file().optional(),
-      posts: z.array(z.lazy(() => z.object({ images: z.any() }))).optional(),
-      picked: z.object({ path: z.string() }).optional()
-    }),
-    z.looseObject({ kind: z.literal('name') })
-  ]).transform((profile) => profile),
-  valibot: v.variant('kind', [
-    v.object({
-      kind: v.literal('full'),
-      avatar: v.optional(v.any()),
-      posts: v.optional(v.array(v.object({ images: v.array(v.unknown()) }))),
-      picked: v.optional(v.object({ path: v.string() }))
-    }),
-    v.object({ kind: v.literal('name') })
-  ])
-}
-
-for (const [library, input] of Object.entries(PROFILES)) {
-  void t.test(`${library}: a file is rejected only where the schema declares it`, async (t) => {
-    const { api, caller, logs } = await serve(t, library as Library, {
-      save: procedure.mutation({ input, handler: () => 'saved' })
-    })
-    const rejected: Array<[input: unknown, path: string[]]> = [
-      [new FormData(), []],
-      [{ kind: 'full', avatar: file }, ['avatar']],
-      [{ kind: 'full', posts: [{ images: [new Blob([])] }] }, ['posts', '0', 'images', '0']]
-    ]
-    const picked = Object.assign(new File([], 'a.png'), { path: 'photos/a.png' })
-    for (const { save } of [api, caller]) {
-      for (const [given, path] of rejected) {
-        const error = await outcomeOf(save(given))
-        t.match(error, { statusCode: 400, message: /upload files to an HTTP route/ })
-        t.strictSame(error.issues[0].path, path)
-      }
-      t.equal(await save({ kind: 'name', avatar: file }), 'saved')
-      t.equal(await save({ kind: 'full', constructor: { name: file } }), 'saved')
-      t.equal(await save({ kind: 'full', picked }), 'saved')
-    }
-    t.strictSame(warningsOf(logs), ['save input/avatar'])
-  })
-}
-
-void t.test('a form is accepted by a procedure that validates nothing', async (t) => {
-  const { api, logs } = await serve(t, 'zod', {
-    logout: procedure.mutation({ handler: () => 'done' }),
-    unchecked: procedure.mutation({ input: typed(), handler: () => 'done' })
-  })
-  t.equal(await api.logout(new FormData()), 'done')
-  t.equal(await api.unchecked(new FormData()), 'done')
-  t.strictSame(warningsOf(logs), ['unchecked input'])
-})
-
-void t.test('a file is rejected with a codec that loses it', async (t) => {
-  const codec = { opcode: 'binary', encode: (message: unknown) => encode(message), decode }
-  const { api } = await serve(t, 'zod', {
-    save: procedure.mutation({ input: z.object({ avatar: z.any() }), handler: echo })
-  }, { options: { codec }, clientOptions: { codec } })
-  await t.rejects(api.save({ avatar: file }), { message: /^input\/avatar is a File/ })
-})
-
 void t.test('a form that a codec has turned into its fields is accepted', async (t) => {
   const toFields = (_name: string, value: unknown): unknown =>
     value instanceof FormData ? Object.fromEntries(value) : value
@@ -118,22 +43,6 @@ void t.test('a form that a codec has turned into its fields is accepted', async 
   const form = new FormData()
   form.set('name', 'Ann')
   t.strictSame(await api.save(form), { name: 'Ann' })
-})
-
-void t.test('marks of files that lead nowhere are ignored', async (t) => {
-  const input = z.object({ name: z.string(), tags: z.array(z.any()) })
-  const app = await serve(t, 'zod', { save: procedure.mutation({ input, handler: echo }) })
-  const peer = await app.connectPeer()
-  const given = { name: 'a', tags: [null] }
-  const marks = [
-    1, null, 'input', [], { ref: 1 }, { input: true },
-    { input: { name: 1, tags: { 0: 1, length: 1, 7: 1 }, constructor: { name: 1 } } }
-  ]
-  for (const $files of marks) {
-    peer.send({ $call: 'save', ref: 1, input: given, $files })
-    t.strictSame(await peer.next(), { $reply: 1, result: given })
-  }
-  t.strictSame(app.logs, [])
 })
 
 void t.test('a client and a caller reject a Map in an input with JSON Schema', async (t) => {

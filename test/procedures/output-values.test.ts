@@ -1,4 +1,3 @@
-import { runInNewContext } from 'node:vm'
 import { decode, encode } from '@msgpack/msgpack'
 import { Ajv } from 'ajv'
 import t from 'tap'
@@ -132,7 +131,8 @@ for (const [title, compiler] of Object.entries(VALIDATORS)) {
   void t.test(`a z.object bypasses toJSON if the validator returns ${title}`, async (t) => {
     const schema = z.object({ name: z.string(), card: z.string() })
     const { received } = await sendEverywhere(t, compiler, schema, new Account())
-    t.strictSame(received, Array(5).fill({ name: 'Ada', card: '4111 1111' }))
+    t.strictSame(received.pop(), { name: 'Ada', card: '****' }, 'but not in a broadcast')
+    t.strictSame(received, Array(4).fill({ name: 'Ada', card: '4111 1111' }))
   })
 }
 
@@ -163,81 +163,30 @@ void t.test('warns at startup of schemas without their Type.Object', async (t) =
   t.match(logs[0]?.msg, /`\{ name \}`.*Type\.Object/)
 })
 
-const ANYTHING: Record<string, [Library, object]> = {
-  'typed()': ['zod', typed()],
-  zod: ['zod', z.object({ rows: z.array(z.object({ user: z.any() })) })],
-  valibot: ['valibot', v.object({ rows: v.any() })],
-  TypeBox: ['typebox', Type.Object({ rows: Type.Array(Type.Object({ user: Type.Any() })) })]
-}
-
-for (const [title, [library, schema]] of Object.entries(ANYTHING)) {
-  void t.test(`${title}: warns once per procedure of a forgotten await`, async (t) => {
-    const value = { rows: [{ user: Promise.resolve('Ada') }] }
-    const { received, logs } = await sendEverywhere(t, library, schema, value)
-    t.strictSame(received, Array(5).fill({ rows: [{ user: {} }] }))
-    t.strictSame(warningsOf(logs), [
-      'room message/rows/0/user', 'get output/rows/0/user', 'feed message/rows/0/user',
-      'fail error NO/rows/0/user'
-    ])
-    t.match(logs[0]?.msg, /is a promise.*await it/)
-  })
-}
-
 void t.test('logs the rejection of a promise that was not awaited', async (t) => {
   const handler = (): unknown => ({ user: Promise.reject(new Error('no database')) })
   const { api, logs } = await serve(t, 'zod', { me: procedure.query({ handler }) }, WITH_CODEC)
-  await api.me()
+  t.equal((await outcomeOf(api.me())).statusCode, 500)
   await until(() => logs.length === 2)
-  t.match(logs, [{ field: 'output/user' }, { procedure: 'me', err: { message: 'no database' } }])
+  t.strictSame(logs.filter(({ err }) => err?.message === 'no database').length, 1)
 })
 
-void t.test('warns of other values that arrive as something else', async (t) => {
-  class Row { readonly id = 1 }
-  const values = {
-    file: new File([], 'a.png'),
-    nan: NaN,
-    error: new Error('failed'),
-    generator: (function * () {})(),
-    foreignPromise: runInNewContext('Promise.resolve()'),
-    harmless: [new Row(), new URL('https://example.com'), new Date(0), {}]
-  }
-  const { api, logs } = await serve(t, 'zod', Object.fromEntries(Object.entries(values)
-    .map(([name, value]) => [name, procedure.query({ handler: () => ({ value }) })])))
-  for (const name of Object.keys(values)) await api[name]()
-  const lost = Object.keys(values).filter((name) => name !== 'harmless')
-  t.strictSame(warningsOf(logs), lost.map((name) => `${name} output/value`))
-})
-
-void t.test('a nested Error sends its enumerable fields, unless they are stripped', async (t) => {
+void t.test('a schema can send the fields of a nested Error', async (t) => {
   const fields = { code: '23505', detail: 'Key (email)=(ann@example.com) already exists.' }
   const value = { error: Object.assign(new Error('duplicate key'), fields) }
-  const open = await sendEverywhere(t, 'zod', typed(), value)
-  t.strictSame(open.received, Array(5).fill({ error: fields }))
-  t.ok(warningsOf(open.logs).includes('get output/error'))
-
-  const schema = z.object({ error: z.object({ code: z.string() }) })
-  const stripped = await sendEverywhere(t, 'zod', schema, value)
-  t.strictSame(stripped.received, Array(5).fill({ error: { code: '23505' } }))
+  const output = z.object({ error: z.object({ code: z.string() }) })
+  const { api } = await serve(t, 'zod', { get: procedure.query({ output, handler: () => value }) })
+  t.strictSame(await api.get(), { error: { code: '23505' } })
 })
 
-void t.test('an Error in an input causes a warning only without enumerable fields', async (t) => {
-  const { api, logs } = await serve(t, 'zod', {
-    echo: procedure.query({ input: z.any(), handler: (input) => input })
-  })
-  const error = Object.assign(new Error('failed'), { code: 'FAILED' })
-  t.strictSame(await api.echo({ error }), { error: { code: 'FAILED' } })
-  t.strictSame(logs, [])
-  t.strictSame(await api.echo({ error: new Error('failed') }), { error: {} })
-  t.strictSame(warningsOf(logs), ['echo input/error'])
+void t.test('accepts a promise that the schema strips', async (t) => {
+  const output = Type.Object({ name: Type.String() })
+  const handler = (): unknown => ({ name: 'Ada', pending: Promise.resolve() })
+  const { api, logs } = await serve(t, 'typebox', { get: procedure.query({ output, handler }) })
+  t.strictSame([await api.get(), logs], [{ name: 'Ada' }, []])
 })
 
-void t.test('does not warn of a promise that the schema strips', async (t) => {
-  const value = { name: 'Ada', pending: Promise.resolve() }
-  const { logs } = await sendEverywhere(t, 'typebox', Type.Object({ name: Type.String() }), value)
-  t.strictSame(logs, [])
-})
-
-void t.test('does not warn of instances from which a JSON Schema reads its values', async (t) => {
+void t.test('accepts instances from which a JSON Schema reads its values', async (t) => {
   const output = Type.Object({ error: Type.Object({ message: Type.String() }), re: Type.String() })
   const handler = (): unknown => ({ error: new Error('failed'), re: /a+/ })
   const { api, logs } = await serve(t, 'typebox', { get: procedure.query({ output, handler }) })
@@ -259,9 +208,9 @@ void t.test('points to procedure.stream for a generator as another handler', asy
     room: procedure.join({ * handler () { yield 'a' } }),
     feed: procedure.stream({ async * handler () { yield 'a' } })
   })
-  await api.words()
+  t.equal((await outcomeOf(api.words())).statusCode, 500)
   t.strictSame(warningsOf(logs), ['words handler', 'room handler'])
-  t.match(messagesOf(logs), [/`procedure.stream`/, /`procedure.stream`/])
+  t.match(messagesOf(logs).slice(0, 2), [/`procedure.stream`/, /`procedure.stream`/])
 })
 
 /** Like the result of `pg`. */
@@ -296,7 +245,7 @@ void t.test('elsewhere a function is an error, which names the field', async (t)
   })
   await t.rejects(caller.declared(), { cause: { message: /at result\/parse/ } })
   await t.rejects(caller.feed().next(), { cause: { message: /at \$message\/parse/ } })
-  await t.rejects(caller.whole(), { cause: { message: /a function is not JSON/ } })
+  await t.rejects(caller.whole(), { cause: { message: /the function at result:/ } })
   await t.rejects(caller.lazy(), { cause: { message: /at result\/user\/then: await/ } })
   await t.rejects(caller.big(), { cause: { message: /at result\/count/ } })
 })

@@ -24,20 +24,16 @@ interface Sample {
 }
 
 const FILES = [() => new File(['a'], 'a.txt'), () => new Blob(['a']), () => new FormData()]
-/** What a client rejects, or marks for the server. */
-const INPUT_FAULTS = [...FILES, () => new Map([[1, 2]]), () => new Set([1]), () => new Date(NaN)]
-/** What arrives as `{}` or null, with a warning. */
-const LOSSES = [
+const INPUT_FAULTS = [
+  ...FILES, () => new Map([[1, 2]]), () => new Set([1]), () => new Date(NaN),
   () => Promise.resolve(1), () => NaN, () => -Infinity, () => new Error('e'), () => /a/,
   () => (function * () {})(), () => new WeakMap()
 ]
-const OUTPUT_FAULTS = [...INPUT_FAULTS, ...LOSSES, () => () => {}, () => Symbol('s'), () => 1n]
+const OUTPUT_FAULTS = [...INPUT_FAULTS, () => () => {}, () => Symbol('s'), () => 1n]
 
 class Sampler {
   /** The path of the value that cannot arrive, such as `/f1/0`. */
   faultPath: string | undefined
-  /** Whether that value must fail a call as its input. */
-  isRejected = false
   #keys = 0
 
   constructor (readonly random: Random, readonly faults: ReadonlyArray<() => unknown>) {}
@@ -74,7 +70,6 @@ class Sampler {
     if (choice === 4 && this.faultPath === undefined) {
       this.faultPath = path
       const create = pick(this.random, this.faults)
-      this.isRejected = INPUT_FAULTS.some((fault) => fault === create)
       return leaf(create(), Type.Any(), z.any(), v.any())
     }
     if (choice === 3) {
@@ -126,7 +121,7 @@ function draw (faults: ReadonlyArray<() => unknown>) {
   return Array.from({ length: RUNS }, () => {
     const sampler = new Sampler(random, faults)
     const sample = sampler.object('', 0)
-    return { ...sample, faultPath: sampler.faultPath, isRejected: sampler.isRejected }
+    return { ...sample, faultPath: sampler.faultPath }
   })
 }
 
@@ -137,7 +132,7 @@ function findViolation (
   const text = inspect(said, { depth: 9, maxStringLength: null })
   const holds = faultPath === undefined
     ? isDeepStrictEqual(received, expected) && said.length === 0
-    : text.includes(faultPath)
+    : text.includes(faultPath.slice(1))
   return holds ? undefined : inspect({ received, expected, faultPath, text }, { depth: 9 })
 }
 
@@ -165,14 +160,14 @@ for (const name of ['typebox', 'zod', 'valibot', 'inferred'] as const) {
 
 for (const library of ['typebox', 'zod', 'valibot'] as const) {
   void t.test(`${library}: inputs arrive as typed, or a field is named`, async (t) => {
-    const samples = draw([...INPUT_FAULTS, ...LOSSES])
+    const samples = draw(INPUT_FAULTS)
     let received: unknown
     const procedures = samples.map(({ schemas }, index) => [`p${index}`, procedure.mutation({
       input: schemas[library], handler: (input) => { received = input }
     })])
     const { api, logs } = await serve(t, library, Object.fromEntries(procedures))
     const violations: unknown[] = []
-    for (const [index, { value, expected, faultPath, isRejected }] of samples.entries()) {
+    for (const [index, { value, expected, faultPath }] of samples.entries()) {
       received = undefined
       const outcome = await outcomeOf(api[`p${index}`](value))
       // A validator for JSON Schema keeps undeclared fields, and its dates are strings.
@@ -180,7 +175,7 @@ for (const library of ['typebox', 'zod', 'valibot'] as const) {
         ? JSON.parse(JSON.stringify(value))
         : expected.library
       violations.push(findViolation(received, wanted, faultPath, saidOf(outcome, logs)))
-      if (isRejected && received !== undefined) violations.push(`p${index} has run`)
+      if (faultPath !== undefined && received !== undefined) violations.push(`p${index} has run`)
     }
     t.strictSame(violations.filter(Boolean), [], `FUZZ_SEED=${FUZZ_SEED}`)
   })

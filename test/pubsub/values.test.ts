@@ -7,7 +7,9 @@ import { decode, encode } from '@msgpack/msgpack'
 import fc from 'fast-check'
 import t from 'tap'
 import { MemoryNetwork } from '../../src/engines/memory-engine.ts'
-import { pingFrame, type BinaryCodec, type Engine, type TextCodec } from '../../src/index.ts'
+import {
+  pingFrame, topic as topicOf, type BinaryCodec, type Engine, type TextCodec
+} from '../../src/index.ts'
 import { typed } from '../../src/server/schemas/typed.ts'
 import { connect, type Client } from '../helpers/client.ts'
 import { startEngine } from '../helpers/engines.ts'
@@ -60,57 +62,75 @@ void t.test('a value arrives unchanged on every node, or is rejected for all', a
   t.pass()
 })
 
-void t.test('a send schema can read getters and error messages on every node', async (t) => {
-  class Player {
-    readonly #name = 'ann'
-    get name (): string { return this.#name }
-    get room (): string { throw new Error('not loaded') }
+void t.test('every node gets what toJSON returns, and the fields of other instances', async (t) => {
+  class User {
+    hash = 'secret'
+    toJSON (): object { return { name: 'Ann', toJSON: () => this.hash } }
   }
-  const Report = Type.Object({
-    by: Type.Object({ name: Type.String() }),
-    error: Type.Object({ message: Type.String(), code: Type.String() })
-  })
-  const nodes = await startWith(t, { send: Report })
-  const clients = nodes.map(({ client }) => ({ client, pinged: once(client.socket, 'ping') }))
+  class Row {
+    at = new Date(0)
+    users = new Map([[1, new Set([new User()])]])
+  }
+  const nodes = await startTwo(t)
   const { websock } = nodes[0].app
-  const error = Object.assign(new TypeError('late'), { code: 'E_LATE' })
-  websock.broadcast('topic', pingFrame('hello'))
-  websock.broadcast('topic', { by: new Player(), error })
-  for (const { client, pinged } of clients) {
-    t.strictSame(await client.nextJson(), {
-      by: { name: 'ann' }, error: { message: 'late', code: 'E_LATE' }
-    })
-    t.equal(String(await pinged), 'hello')
+  const plain = { at: new Date(0), users: new Map([[1, new Set([{ name: 'Ann' }])]]) }
+  websock.publish('infos', new Row())
+  for (const topic of TOPICS) {
+    websock.broadcast(topic, [new User()])
+    websock.broadcast(topic, 'end')
+  }
+  for (const node of nodes) {
+    await until(() => node.infos.length === 1, 'the info')
+    t.strictSame(node.infos, [show(plain)])
+    for (const topic of TOPICS) {
+      t.strictSame(await readToEnd(node, topic), [[{ name: 'Ann' }], 'end'].map(show), topic)
+    }
   }
 })
 
-void t.test('unserializable parts of an info are omitted, with a warning', async (t) => {
-  class Job {
-    id = 1
-    done = (): void => {}
+void t.test('a ping reaches the clients of every node', async (t) => {
+  const nodes = await startWith(t, {})
+  const pings = nodes.map(({ client }) => once(client.socket, 'ping'))
+  nodes[0].app.websock.broadcast('topic', pingFrame('hello'))
+  t.strictSame((await Promise.all(pings)).map(String), ['hello', 'hello'])
+})
+
+void t.test('a value whose copy would lose something is rejected without an engine', async (t) => {
+  class Player {
+    get name (): string { return 'ann' }
   }
-  const circle: Record<string, unknown> = {}
-  circle['self'] = circle
-  const rooms = new Map<string, unknown>([['n', 5n]])
-  const [at, reply] = [new Date(0), (): void => {}]
-  const [here, there] = await startTwo(t)
-  const rows: ReadonlyArray<[info: unknown, elsewhere: unknown, warning: string]> = [
-    [{ at, reply, error: new Error('late') }, { at, error: {} }, 'reply (function), error (Error)'],
-    [{ query: new URLSearchParams('a=1') }, { query: {} }, 'query (URLSearchParams)'],
-    [new Job(), { id: 1 }, 'done (function)'],
-    [{ job: { matches: /x/, list: [Symbol('a')] } }, { job: { matches: {}, list: [null] } },
-      'matches (RegExp), list (symbol)'],
-    [{ rooms, n: 1 }, { rooms: {}, n: 1 }, 'no JSON for a bigint'],
-    [{ all: new Set([circle]) }, { all: {} }, 'no JSON for a cycle'],
-    [{ transferred }, { transferred: {} }, 'detached']
+  const { websock } = (await startServer(t, () => {})).app
+  const feed = topicOf<object>('feed', { keep: { messages: 1, ms: 60_000 } })
+  const senders = [
+    (value: object) => websock.publish('topic', value),
+    (value: object) => websock.broadcast('topic', value),
+    (value: object) => websock.broadcast(feed, value),
+    (value: object) => websock.ref('node.1').post(value)
   ]
-  for (const [info, elsewhere, warning] of rows) {
-    for (let i = 0; i < 2; i++) here.app.websock.publish('infos', info)
-    await until(() => there.infos.length === 2, warning)
-    t.strictSame(here.infos.splice(0), [show(info), show(info)])
-    t.strictSame(there.infos.splice(0), [show(elsewhere), show(elsewhere)])
-    t.equal(here.logs.filter(({ msg }) => msg.includes(warning)).length, 1, warning)
+  const rows: ReadonlyArray<[part: unknown, message: RegExp]> = [
+    [new (class extends Player {})(), /part has the getter `name`/],
+    [new Error('late'), /part is an instance of Error/],
+    [new Blob(['a']), /part is an instance of Blob/],
+    [new URLSearchParams('a=1'), /part is an instance of URLSearchParams/],
+    [Promise.resolve(), /part is an instance of Promise.*await it/]
+  ]
+  for (const send of senders) {
+    for (const [part, message] of rows) {
+      t.throws(() => send({ part }), { code: 'FST_WEBSOCK_UNSENDABLE', message })
+    }
   }
+  t.throws(() => websock.publish('topic', { reply () {} }), { message: /info\/reply is a func/ })
+})
+
+void t.test('a message of 1.2.2 with getters, a Map or NaN is still delivered', async (t) => {
+  const network = new MemoryNetwork()
+  const peer = await startEngine(t, network.createEngine())
+  const node = await start(t, network.createEngine())
+  await node.app.websock.subscriptionReady('json')
+  const body = ['\0o', { id: 1, tags: ['\0e', 'a'], score: '\0nNaN' }, { name: 'ann' }]
+  await peer.engine.publish('t:json', Buffer.from(`\x01\x01\x03\x04peer\0${JSON.stringify(body)}`))
+  t.strictSame(await node.clients.get('json')?.nextJson(), { id: 1, tags: {}, score: null })
+  t.match(node.logs, [{ msg: /without one of its values/ }])
 })
 
 void t.test('publish rejects an info that cannot be serialized at all', async (t) => {
@@ -129,17 +149,13 @@ void t.test('an info with a Date matches a date-time schema on another node', as
   )
   class Deadline {
     at = new Date(1)
-    get year (): number { return this.at.getUTCFullYear() }
   }
   const nodes = await startWith(t, { info: Due })
   const infos = nodes.map(({ infos }) => infos)
   const sent = [{ at: new Date(0) }, new Deadline()]
   for (const info of sent) nodes[0].app.websock.publish('topic', info)
   await until(() => infos.every((seen) => seen.length === 2), 'both infos on both nodes')
-  t.strictSame(infos[0], sent)
-  // The class of an instance does not cross nodes, but its properties and getters do.
-  t.strictSame(infos[1]?.map((info) => ({ ...info as object })), sent.map(({ at }) => ({ at })))
-  t.equal((infos[1]?.[1] as Deadline).year, 1970)
+  for (const seen of infos) t.strictSame(seen, sent.map(({ at }) => ({ at })))
 })
 
 void t.test('a node that does not know the others yet publishes each value once', async (t) => {

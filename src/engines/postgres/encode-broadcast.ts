@@ -3,6 +3,7 @@ import {
   checkTopicName, isKeptTopic, resolveKeep, type KeptTopic
 } from '../../server/handler/topic.ts'
 import { show } from '../../server/options/check.ts'
+import { toPlainData } from '../../server/plain-data.ts'
 import { KEPT } from '../../server/pubsub/broker/envelope.ts'
 import { encodeKeptMessage } from '../../server/pubsub/history/kept-message.ts'
 import { dedupKeyOf, type MessageId } from '../../server/pubsub/history/message-id.ts'
@@ -28,8 +29,8 @@ export function buildBroadcastArgument (topic: KeptTopic, message: unknown, id: 
   }
   checkTopicName(topic.name)
   const { messages, ms, field } = resolveKeep(topic.name, topic.keep)
-  const payload = encodeKeptMessage(message, {
-    node: NODE_NAME, field, maxPayloadBytes: MAX_PAYLOAD_BYTES, logger
+  const payload = encodeKeptMessage(toPlainData(message, 'message'), {
+    node: NODE_NAME, field, maxPayloadBytes: MAX_PAYLOAD_BYTES
   })
   const mark = dedupKeyOf(id, logger) ?? ''
   return [topicKeyOf(KEPT + topic.name), messages, ms, mark, payload.toString('base64')].join(' ')

@@ -3,7 +3,7 @@ import type { InputFrame } from '../compiled.ts'
 
 type Fields = Record<string, unknown>
 
-/** A place in the input of a call that `$dates`, `$files` or `$lost` mentions. */
+/** A place in the input of a call that `$dates` mentions. */
 export class Mark {
   readonly #holder: Fields
   readonly #key: string

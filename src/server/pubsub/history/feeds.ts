@@ -27,6 +27,7 @@ export class Feeds<Prepared> implements FeedOwner<Prepared> {
   /** False over an engine without a log, where followers get live messages only. */
   readonly hasHistory: boolean
   readonly cache: HistoryCache
+  readonly logger: ThrottledLogger
   readonly #options: FeedsOptions
   /** Undefined unless the engine has a log. */
   readonly #lossDetector: LossDetector | undefined
@@ -41,6 +42,7 @@ export class Feeds<Prepared> implements FeedOwner<Prepared> {
     const { node, bridge, maxKeptBytes } = options
     this.#options = options
     this.node = node
+    this.logger = options.logger
     this.hasHistory = bridge?.hasLog ?? true
     this.cache = new HistoryCache(maxKeptBytes)
     if (bridge?.hasLog === true) this.#lossDetector = new LossDetector(bridge)
@@ -135,7 +137,7 @@ export class Feeds<Prepared> implements FeedOwner<Prepared> {
     }
     this.#counts.missed++
     const message = 'a client came back, and the messages that it has missed are not kept any more'
-    this.#options.logger.logThrottled('warn', { ...this.#options.stats() }, message)
+    this.logger.logThrottled('warn', { ...this.#options.stats() }, message)
   }
 
   /** Closes a follower whose next message is gone. It reconnects to `recovered: false`. */
@@ -158,6 +160,6 @@ export class Feeds<Prepared> implements FeedOwner<Prepared> {
   /** Logs that a route's `send` schema or codec rejects a stored message. */
   onUnsendable (error: unknown): void {
     const message = 'a kept message cannot be sent to some of its followers; this is logged once'
-    this.#options.logger.logThrottled('error', { err: error }, message, Infinity)
+    this.logger.logThrottled('error', { err: error }, message, Infinity)
   }
 }

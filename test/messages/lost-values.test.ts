@@ -1,0 +1,141 @@
+import { deserialize, serialize } from 'node:v8'
+import { decode, encode } from '@msgpack/msgpack'
+import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
+import t, { type Test } from 'tap'
+import { Type } from 'typebox'
+import { WebSocket } from 'ws'
+import { z } from 'zod'
+import { connect, createApi } from '../../src/client/index.ts'
+import { topic, typed } from '../../src/index.ts'
+import { connect as connectRaw } from '../helpers/client.ts'
+import { startServer } from '../helpers/server.ts'
+import { until } from '../helpers/until.ts'
+import { procedure } from '../procedures/server.ts'
+
+const msgpack = { opcode: 'binary', encode: (message: unknown) => encode(message), decode }
+const v8 = { opcode: 'binary', encode: serialize, decode: deserialize }
+
+const LOST: Readonly<Record<string, unknown>> = {
+  Map: new Map([['a', 1]]),
+  Set: new Set([1]),
+  Blob: new Blob(['a']),
+  // Some file pickers add a field.
+  File: Object.assign(new File(['a'], 'a.png'), { path: 'a.png' }),
+  Error: Object.assign(new Error('failed'), { detail: 'secret' }),
+  Promise: Promise.resolve(),
+  RegExp: /a/,
+  NaN,
+  Infinity
+}
+const OBJECT_KINDS = Object.keys(LOST).filter((kind) => typeof LOST[kind] === 'object')
+
+/** Returns each way to send a value, and the values that have arrived. */
+async function start (t: Test, schema: object, codec?: object) {
+  const arrived: unknown[] = []
+  let result: unknown
+  const procedures = {
+    set: procedure.mutation({ input: typed(), handler: (input) => { arrived.push(input) } }),
+    get: procedure.query({ output: schema, handler: () => result })
+  }
+  const { app, url, logs } = await startServer(t, (app) => {
+    if (schema instanceof z.ZodType) {
+      app.setValidatorCompiler(validatorCompiler).setSerializerCompiler(serializerCompiler)
+    }
+    app.get('/', {
+      schema: { websocket: { receive: typed(), send: schema } },
+      websocketOptions: { codec },
+      websocketHandler: {
+        init: (_args: unknown, ws: any) => { ws.subscribe('topic') },
+        handleIn: (message: unknown) => { arrived.push(message) },
+        procedures
+      }
+    } as never)
+  })
+  const onMessage = (message: unknown): void => { arrived.push(message) }
+  const client = connect(url('/'), { WebSocket, codec, onMessage } as never)
+  t.teardown(() => { client.close() })
+  const api: any = createApi(client as never)
+  await until(() => app.websock.stats().topics === 1)
+  const senders: Record<string, (value: unknown) => Promise<unknown>> = {
+    'client.send': async (value) => client.send({ value }),
+    input: async (value) => api.set({ value }),
+    broadcast: async (value) => app.websock.broadcast('topic', { value }),
+    async result (value) {
+      result = { value }
+      arrived.push(await api.get().catch(() => { throw new Error(logs.at(-1)?.err?.message) }))
+    }
+  }
+  return { senders: Object.entries(senders), arrived }
+}
+
+const SCHEMAS = {
+  'typed()': typed(),
+  TypeBox: Type.Object({ value: Type.Any() }),
+  zod: z.object({ value: z.any() })
+}
+
+for (const [name, schema] of Object.entries(SCHEMAS)) {
+  for (const [codec, kinds] of [[undefined, Object.keys(LOST)], [msgpack, OBJECT_KINDS]] as const) {
+    void t.test(`${name}, ${codec ? 'MessagePack' : 'JSON'}: a lost value fails`, async (t) => {
+      for (const kind of kinds) {
+        // The log of a failed result is throttled, so each kind has its own server.
+        const { senders, arrived } = await start(t, schema, codec)
+        for (const [way, send] of senders) {
+          await t.rejects(send([LOST[kind]]), { message: new RegExp(kind) }, `${kind} in ${way}`)
+        }
+        t.strictSame(arrived, [])
+      }
+    })
+  }
+
+  void t.test(`${name}: a codec sends the values that it carries`, async (t) => {
+    const carried = [[msgpack, [NaN, Infinity]], [v8, [LOST.Map, LOST.Set, NaN]]] as const
+    for (const [codec, value] of carried) {
+      const { senders, arrived } = await start(t, schema, codec)
+      for (const [, send] of senders) await send(value)
+      await until(() => arrived.length === senders.length)
+      t.strictSame(arrived, senders.map(() => ({ value })))
+    }
+  })
+}
+
+void t.test('a codec may convert a value in one field of its protocol', async (t) => {
+  const codec = {
+    opcode: 'text',
+    encode: (message: any) => JSON.stringify({ ...message, tags: [...message.tags ?? []] }),
+    decode: JSON.parse
+  }
+  const { url } = await startServer(t, (app) => {
+    app.get('/', { websocketHandler: { handleIn () {} } })
+  })
+  const client = connect(url('/'), { WebSocket, codec } as never)
+  t.teardown(() => { client.close() })
+  t.throws(() => client.send({ other: new Set([1]) }), { message: /the Set at other: convert/ })
+  t.equal(client.send({ tags: new Set([1]) }), 'queued')
+})
+
+void t.test('a value that the schema strips does not fail a broadcast', async (t) => {
+  for (const schema of [Type.Object({ value: Type.Object({}) }), z.object({ value: z.object() })]) {
+    const { senders, arrived } = await start(t, schema)
+    await new Map(senders).get('broadcast')?.({ cache: new Map([[1, 2]]), score: NaN })
+    await until(() => arrived.length === 1)
+    t.strictSame(arrived, [{ value: {} }])
+  }
+})
+
+void t.test('a stored message with such a value is still replayed', async (t) => {
+  const feed = topic<object>('feed', { keep: { messages: 10, ms: 600_000 } })
+  const { app, url, logs } = await startServer(t, (app) => {
+    app.get('/', {
+      schema: { websocket: { send: typed<object>() } },
+      websocketHandler: {
+        async init (_args, ws) { await ws.follow(feed, undefined, { last: 10 }) }
+      }
+    })
+  })
+  await app.websock.broadcast(feed, { id: 1, score: NaN })
+  const client = await connectRaw(t, url('/'))
+  t.hasStrict(await client.nextJson(), { id: 1, score: null })
+  t.match(logs, [{ msg: /without one of its values/ }])
+  t.throws(() => app.websock.broadcast(feed, { score: NaN }), { message: /the NaN at score/ })
+})
