@@ -143,3 +143,31 @@ void t.test('the output of another library fails unless its validator copies it'
   t.equal((await outcomeOf(api.get())).statusCode, 500)
   t.match(logs, [{ err: { message: /return a stripped copy/ } }])
 })
+
+void t.test('another library may return a value that has nothing to strip', async (t) => {
+  const isClean = (user: object): boolean => Object.keys(user).length === 1
+  // yup copies only what it changes.
+  const clean = (data: any): unknown => {
+    if (!Array.isArray(data)) return isClean(data) ? data : { name: data.name }
+    return data.every(isClean) ? data : data.map(clean)
+  }
+  const stripping = (data: unknown): object => ({ value: clean(data) })
+  const strict = (data: object): boolean => [data].flat().every(isClean)
+  const output = otherSchema(async (value) => ({ value }))
+  const get = procedure.query({ output, handler: () => ({ name: 'Ann' }) })
+  const list = procedure.query({ output, handler: () => [{ name: 'Ann' }] })
+  for (const validate of [stripping, strict]) {
+    const { api } = await serve(t, () => (data) => data !== null && validate(data), { get, list })
+    t.strictSame([await api.get(), await api.list()], [{ name: 'Ann' }, [{ name: 'Ann' }]])
+  }
+})
+
+void t.test('a replacer may write an empty Map as an object', async (t) => {
+  const replacer = (_key: string, value: unknown): unknown =>
+    value instanceof Map ? Object.fromEntries(value) : value
+  const receive = z.object({}).transform(() => ({ scores: new Map() }))
+  const send = z.object({ scores: z.map(z.string(), z.number()) })
+  const client = await connectToEcho(t, { receive, send }, (app) =>
+    app.setSerializerCompiler(createSerializerCompiler({ replacer })))
+  t.strictSame(await client.askJson({}), { scores: {} })
+})
