@@ -80,6 +80,28 @@ void t.test('an info that matches only in its JSON form is stripped too', async 
   t.strictSame(infos, [{ at: new Date(0).toISOString() }])
 })
 
+void t.test('an info whose content the schema would lose is dropped', async (t) => {
+  const counts = new Map([['tea', 1]])
+  const rows: ReadonlyArray<[schema: object, info: object]> = [
+    [z.object({ counts: z.record(z.string(), z.number()) }), { counts }],
+    [v.object({ counts: v.record(v.string(), v.number()) }), { counts }],
+    [z.object({ at: z.string(), more: z.any() }), { at: new Date(0), more: counts }],
+    [z.object({ total: z.number().nullable() }), { total: NaN }]
+  ]
+  for (const [schema, info] of rows) {
+    const { websock, ws, logs } = await startNode(t, schema)
+    t.equal(websock.ref(ws.id).post(info), false)
+    t.match(logs, [{ msg: /^an info was dropped/ }])
+  }
+})
+
+void t.test('a refinement runs once for an invalid info', async (t) => {
+  let runs = 0
+  const { websock } = await startNode(t, z.object({}).refine(() => ++runs === 0))
+  websock.publish('orders', {})
+  t.equal(runs, 1)
+})
+
 void t.test('`ws.post` and timers pass their value untouched', async (t) => {
   const { ws, infos } = await startNode(t, ORDERS.zod)
   const value = { done () {} }

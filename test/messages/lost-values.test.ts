@@ -1,8 +1,10 @@
+import { once } from 'node:events'
 import { deserialize, serialize } from 'node:v8'
 import { decode, encode } from '@msgpack/msgpack'
 import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
 import t, { type Test } from 'tap'
 import { Type } from 'typebox'
+import * as v from 'valibot'
 import { WebSocket } from 'ws'
 import { z } from 'zod'
 import { connect, createApi } from '../../src/client/index.ts'
@@ -138,4 +140,58 @@ void t.test('a stored message with such a value is still replayed', async (t) =>
   t.hasStrict(await client.nextJson(), { id: 1, score: null })
   t.match(logs, [{ msg: /without one of its values/ }])
   t.throws(() => app.websock.broadcast(feed, { score: NaN }), { message: /the NaN at score/ })
+})
+
+/** Pushes a message that cannot be sent, and returns the text of the logged error. */
+async function pushError (t: Test, send: object, message: object, codec?: object) {
+  const { url, logs } = await startServer(t, (app) => {
+    app.get('/', {
+      schema: { websocket: { send } },
+      websocketOptions: { codec },
+      websocketHandler: { init: (_args: unknown, ws: any) => ws.push(message) }
+    } as never)
+  })
+  await connectRaw(t, url('/'))
+  await until(() => logs.length > 0)
+  return logs[0]?.err?.message
+}
+
+void t.test('a Map that a lenient schema empties fails a one-way message', async (t) => {
+  const lenient = [
+    v.object({ value: v.record(v.string(), v.number()) }),
+    z.object({ value: z.object({ a: z.number().optional() }) })
+  ]
+  for (const send of lenient) {
+    for (const codec of [undefined, msgpack]) {
+      t.match(await pushError(t, send, { value: LOST.Map }, codec), /the Map at value/)
+    }
+  }
+})
+
+void t.test('zod rejects each lost value by itself, and names its field', async (t) => {
+  const values = { ...LOST, Uint8Array: Uint8Array.of(1), 'invalid Date': new Date(NaN), undefined }
+  for (const [kind, value] of Object.entries(values)) {
+    t.match(await pushError(t, SCHEMAS.zod, { value: [value] }), `the ${kind} at value/0`)
+  }
+})
+
+void t.test('a number that overflows closes its sender, and not those who get it', async (t) => {
+  const Move = v.object({ to: v.array(v.number()) })
+  const { url } = await startServer(t, (app) => {
+    app.get('/', {
+      schema: { websocket: { receive: Move, send: Move } },
+      websocketHandler: {
+        init (_args: unknown, ws: any) { ws.subscribe('moves') },
+        handleIn (move: unknown) { app.websock.publish('moves', move) },
+        handleInfo: (move: unknown, _state: unknown, ws: any) => ws.push(move)
+      }
+    } as never)
+  })
+  const other = await connectRaw(t, url('/'))
+  for (const number of ['1e999', '-1E+309', '9'.repeat(309)]) {
+    const { socket } = await connectRaw(t, url('/'))
+    socket.send(`{"to":[0,${number}]}`)
+    t.equal((await once(socket, 'close'))[0], 1007)
+  }
+  t.strictSame(await other.askJson({ to: [Number.MAX_VALUE] }), { to: [Number.MAX_VALUE] })
 })

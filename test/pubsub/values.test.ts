@@ -88,6 +88,17 @@ void t.test('every node gets what toJSON returns, and the fields of other instan
   }
 })
 
+void t.test('a subclass of Date is a Date on every node', async (t) => {
+  class LocalDate extends Date {
+    override toJSON (): string { return '1970-01-01T01:00:00.000+01:00' }
+  }
+  const nodes = await startTwo(t)
+  nodes[0].app.websock.broadcast('json', { at: new LocalDate(0) })
+  for (const { clients } of nodes) {
+    t.strictSame(await clients.get('json')?.nextJson(), { at: '1970-01-01T00:00:00.000Z' })
+  }
+})
+
 void t.test('a ping reaches the clients of every node', async (t) => {
   const nodes = await startWith(t, {})
   const pings = nodes.map(({ client }) => once(client.socket, 'ping'))
@@ -109,6 +120,8 @@ void t.test('a value whose copy would lose something is rejected without an engi
   ]
   const rows: ReadonlyArray<[part: unknown, message: RegExp]> = [
     [new (class extends Player {})(), /part has the getter `name`/],
+    [Object.create({ role: 'guest' }), /part has the inherited field `role`/],
+    [Object.defineProperty(new (class {})(), 'id', { get: () => 1 }), /part has the getter `id`/],
     [new Error('late'), /part is an instance of Error/],
     [new Blob(['a']), /part is an instance of Blob/],
     [new URLSearchParams('a=1'), /part is an instance of URLSearchParams/],

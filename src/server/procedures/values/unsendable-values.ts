@@ -1,48 +1,9 @@
-import { isMap, isSet } from 'node:util/types'
 import { FST_WEBSOCK_UNSENDABLE } from '../../errors.ts'
-import { isPlainObject, looksThenable, messageOf, toJson } from '../../foreign-value.ts'
-import { findField, isContainer, rejectLoss } from '../../lost-values.ts'
-
-type Fields = Record<string, unknown>
+import { looksThenable, messageOf, toJson } from '../../foreign-value.ts'
+import { findField, isContainer } from '../../lost-values.ts'
 
 /** As in `markDates`, which reports what is deeper. */
 const MAX_DEPTH = 1000
-/** Deeper values, and so cycles, are not compared with their stripped copy. */
-const MAX_COMPARED_DEPTH = 64
-
-/** Throws for a value that a lenient schema has turned into `{}`, which no encoder gets to see. */
-export function rejectEmptied (given: unknown, stripped: unknown): void {
-  if (isContainer(stripped)) findEmptied(given, stripped, rejectLoss, 0)
-}
-
-/** Calls `onFound` for each class instance whose copy is `{}`. Returns false if it gives up. */
-function findEmptied (
-  given: unknown, copy: object, onFound: (value: object) => void, depth: number
-): boolean {
-  if (given === copy || !isContainer(given)) return true
-  if (depth > MAX_COMPARED_DEPTH) return false
-  if (Array.isArray(copy)) {
-    return !Array.isArray(given) || copy.every((item: unknown, index) =>
-      !isContainer(item) || findEmptied(given[index], item, onFound, depth + 1))
-  }
-  let isEmpty = true
-  for (const key in copy) {
-    isEmpty = false
-    const child = (copy as Fields)[key]
-    if (typeof child !== 'object' || child === null || child instanceof Date) continue
-    // By its descriptor, so that no getter runs a second time.
-    const original: unknown = Object.getOwnPropertyDescriptor(given, key)?.value
-    if (!findEmptied(original, child, onFound, depth + 1)) return false
-  }
-  if (!isEmpty || !isPlainObject(copy) || isPlainObject(given) || Array.isArray(given)) return true
-  // A transform may have converted it.
-  if (!isEmptyCollection(given)) onFound(given)
-  return true
-}
-
-function isEmptyCollection (value: object): boolean {
-  return (isMap(value) || isSet(value) || value instanceof URLSearchParams) && value.size === 0
-}
 
 /** Adds the field to the error of a codec, if the frame has a value that explains it. */
 export function explainUnsendable (error: unknown, frame: object, isJson: boolean): unknown {
