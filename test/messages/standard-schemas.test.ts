@@ -1,4 +1,5 @@
 // A schema of zod, valibot or ArkType validates itself, whichever compilers the app has.
+import { SerializerSelector } from '@fastify/fast-json-stringify-compiler'
 import { type } from 'arktype'
 import { createSerializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
 import t, { type Test } from 'tap'
@@ -45,6 +46,8 @@ const APPS: Record<string, SetUp> = {
   'no compilers': () => {},
   "zod's compilers": (app) => app
     .setValidatorCompiler(validatorCompiler).setSerializerCompiler(createSerializerCompiler()),
+  'a serializer for JSON Schema': (app) => app
+    .setSerializerCompiler(SerializerSelector()({}, {}) as never),
   'compilers that check nothing': (app) => app
     .setValidatorCompiler(() => () => true).setSerializerCompiler(() => JSON.stringify)
 }

@@ -1,14 +1,16 @@
 import { reachableFrom } from './bundle.ts'
 import type { MessageCompilers, ValidateFunction } from '../compilers.ts'
-import { isRefined } from './refinements.ts'
-import { someSubschema, type SchemaObject } from './subschemas.ts'
+import { hasAsyncRefinement, isRefined } from './refinements.ts'
+import { isLibrarySchema, someSubschema, type SchemaObject } from './subschemas.ts'
 
 const IGNORED_REFINEMENT = 'it has a `Type.Refine` that checks nothing, because Ajv ignores it. ' +
   'Set `TypeBoxValidatorCompiler` of @fastify/type-provider-typebox as the validator compiler, ' +
   'or move the check into the handler'
+const ASYNC_REFINEMENT = 'TypeBox does not await its async `Type.Refine`, which would accept ' +
+  'everything: make that check in the handler'
 
 /**
- * Returns compilers that throw if Ajv has compiled a refinement of TypeBox.
+ * Returns compilers that throw if Ajv has compiled a refinement of TypeBox, or if one is async.
  *
  * Only the compiled function shows who validates: a compiler of the app may use TypeBox for some
  * schemas and Ajv for others, and one that modifies data is replaced by our own Ajv.
@@ -17,6 +19,9 @@ export function requireRefinements (compilers: MessageCompilers): MessageCompile
   return {
     ...compilers,
     validator (part, whole) {
+      if (!isLibrarySchema(part) && someSubschema(part as SchemaObject, hasAsyncRefinement)) {
+        throw new TypeError(ASYNC_REFINEMENT)
+      }
       const validate = compilers.validator(part, whole)
       if (!isCompiledByAjv(validate)) return validate
       // The app's compiler may have translated the refinements. Fastify's may have compiled the

@@ -1,3 +1,4 @@
+import { isAsyncFunction } from '../../foreign-value.ts'
 import { referenceChainOf, type Located } from './references.ts'
 import { cloneSchema, type SchemaObject } from './subschemas.ts'
 
@@ -17,6 +18,11 @@ export type Refinements = readonly unknown[]
 
 export function isRefined (schema: SchemaObject): boolean {
   return refinementsOf(schema).length > 0
+}
+
+export function hasAsyncRefinement (schema: SchemaObject): boolean {
+  return refinementsOf(schema).flatMap((each) => Object.values<unknown>(Object(each)))
+    .some(isAsyncFunction)
 }
 
 /** The refinements of the references that `dereference` skips, innermost first. */

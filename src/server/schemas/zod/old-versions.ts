@@ -1,3 +1,4 @@
+import { isAsyncFunction } from '../../foreign-value.ts'
 import { QUICK, search } from '../search.ts'
 import { checkDefinitionsOf } from './guard.ts'
 import { childrenOf, contains, type ZodDefinition, type ZodSchema } from './zod.ts'
@@ -44,16 +45,11 @@ function isAsyncRecursiveUnion (union: ZodSchema): boolean {
 
 function hasAsyncFunction (schema: ZodSchema): boolean {
   const isAsync = (def: ZodDefinition): boolean =>
-    checkDefinitionsOf(def).some(({ fn, transform }) => isDeclaredAsync(fn ?? transform))
+    checkDefinitionsOf(def).some(({ fn, transform }) => isAsyncFunction(fn ?? transform))
   return contains(schema, isAsync, QUICK) === true
 }
 
 function hasAsyncFormat (def: ZodDefinition): boolean {
   return checkDefinitionsOf(def)
-    .some(({ check, fn }) => check === 'string_format' && isDeclaredAsync(fn))
-}
-
-/** Also true for the wrapper of such a function. */
-function isDeclaredAsync (callback: unknown): boolean {
-  return Object.prototype.toString.call(callback) === '[object AsyncFunction]'
+    .some(({ check, fn }) => check === 'string_format' && isAsyncFunction(fn))
 }

@@ -1,7 +1,7 @@
 import { isObject } from '../../../wire/objects.ts'
 import { search } from '../search.ts'
 import type { Result, Validate } from '../standard-schema.ts'
-import { guardCallback, replaceFunction, runParse } from './callbacks.ts'
+import { guardCallback, replaceFunction, runParse } from '../callbacks.ts'
 
 interface Zod3Schema {
   readonly _def: {

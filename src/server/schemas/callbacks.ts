@@ -1,6 +1,6 @@
 import { isPromise } from 'node:util/types'
-import { FST_WEBSOCK_ASYNC } from '../../errors.ts'
-import { ignoreRejection } from '../../foreign-value.ts'
+import { FST_WEBSOCK_ASYNC } from '../errors.ts'
+import { ignoreRejection } from '../foreign-value.ts'
 
 /*
  * Only a call shows whether a refinement or a transform returns a promise. zod abandons that
@@ -33,7 +33,7 @@ export function runParse<Value, Context, Outcome> (
  * Wraps a callback, so that its promise is always handled. In our parse, it throws
  * FST_WEBSOCK_ASYNC for a promise that nothing would await.
  *
- * @param isAwaited False if zod ignores the promise even in an async parse.
+ * @param isAwaited False if the library ignores the promise even in an async parse.
  */
 export function guardCallback (holder: object, key: string, isAwaited = true): void {
   if (wrappers.has(Reflect.get(holder, key) as Callback)) return

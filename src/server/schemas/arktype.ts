@@ -1,0 +1,114 @@
+import { isObject } from '../../wire/objects.ts'
+import { lossOf } from '../../wire/values.ts'
+import { isAsyncFunction, isPlainObject, toJson } from '../foreign-value.ts'
+import type { StandardSchema, Validate } from './standard-schema.ts'
+
+export interface ArkType extends StandardSchema {
+  readonly internal: Node
+  onDeepUndeclaredKey (behavior: 'delete'): ArkType
+}
+
+interface Node {
+  readonly kind: string
+  /** The members of a union, or else the node itself. */
+  readonly branches: readonly Node[]
+  /** All nodes inside it. */
+  readonly references: readonly Node[]
+  /** The target of an alias. */
+  readonly resolution?: Node
+  readonly inner: {
+    /** The first is the node for the input, and the others are nodes or functions. */
+    readonly morphs?: readonly Node[]
+    readonly predicate?: unknown
+    readonly structure?: Structure
+  }
+  /** The class of a `proto` node, or that node of an intersection. */
+  readonly proto?: unknown
+}
+
+interface Structure {
+  readonly props: ReadonlyArray<{ readonly key: PropertyKey, readonly value: Node }>
+  readonly index?: ReadonlyArray<{ readonly value: Node }>
+  readonly sequence?: { readonly element: Node }
+}
+
+export function isArkType (schema: object): schema is ArkType {
+  return 'onDeepUndeclaredKey' in schema
+}
+
+/** Throws for an async narrow or morph, because ArkType awaits neither. */
+export function rejectAsyncArkType ({ internal }: ArkType): void {
+  const functions = internal.references.flatMap(({ inner }) => inner.morphs ?? inner.predicate)
+  if (!functions.some(isAsyncFunction)) return
+  throw new TypeError('ArkType does not await its async function: do that work in the handler')
+}
+
+/** Builds the function that validates a message, and deletes its undeclared fields. */
+export function buildArkTypeSend (schema: ArkType): Validate {
+  rejectAsyncArkType(schema)
+  const stripping = schema.onDeepUndeclaredKey('delete')
+  const standard = stripping['~standard']
+  const root = new Place([stripping.internal])
+  return (value) => standard.validate(root.flatten(value))
+}
+
+/**
+ * What the members of all unions declare for one place in a message. ArkType's stripped copy of an
+ * instance keeps its class, whose `toJSON` would bring the undeclared fields back, and whose
+ * getters no encoder reads. So where the schema lists fields, it gets an object literal.
+ */
+class Place {
+  readonly #structures: readonly Structure[]
+  readonly #classes: ReadonlyArray<abstract new () => unknown>
+  /** The places inside, created on first use, because a type may be recursive. */
+  #children: { readonly declared: ReadonlyMap<string, Place>, readonly other: Place } | undefined
+
+  constructor (nodes: readonly Node[]) {
+    const inputs = [...new Set(nodes.flatMap(inputsOf))]
+    this.#structures = inputs.flatMap(({ inner }) => inner.structure ?? [])
+    this.#classes = inputs.flatMap(classesOf)
+  }
+
+  flatten (given: unknown): unknown {
+    if (!isObject(given) || this.#structures.length === 0) return given
+    const { declared, other } = this.#children ??= this.#buildChildren()
+    if (Array.isArray(given)) return Array.from(given, (item) => other.flatten(item))
+    if (this.#classes.some((Class) => given instanceof Class)) return given
+    const value = toJson(given)
+    if (!isObject(value) || Array.isArray(value)) return value
+    const copy: Record<string, unknown> = { ...value }
+    if (!isPlainObject(value)) {
+      const keys = [...declared.keys()].filter((key) => key in value)
+      // The copy of a Map would hide from the encoder that its content is lost.
+      if (keys.length === 0 && lossOf(value) !== undefined) return value
+      for (const key of keys) if (!Object.hasOwn(copy, key)) copy[key] = value[key]
+    }
+    for (const key of Object.keys(copy)) copy[key] = (declared.get(key) ?? other).flatten(copy[key])
+    return copy
+  }
+
+  #buildChildren (): { declared: Map<string, Place>, other: Place } {
+    const props = this.#structures.flatMap(({ props }) => props)
+    const others = this.#structures.flatMap(({ index = [], sequence }) =>
+      [...index.map(({ value }) => value), ...sequence === undefined ? [] : [sequence.element]])
+    const placeOf = (key: string): Place =>
+      new Place([...others, ...props.filter((prop) => prop.key === key).map(({ value }) => value)])
+    const keys = new Set(props.map(({ key }) => key).filter((key) => typeof key === 'string'))
+    return {
+      declared: new Map([...keys].map((key) => [key, placeOf(key)])), other: new Place(others)
+    }
+  }
+}
+
+/** The nodes that describe the input of a node's members. */
+function inputsOf (node: Node): Node[] {
+  return node.branches.flatMap((branch) => {
+    const input = branch.resolution ?? branch.inner.morphs?.[0]
+    return input?.branches === undefined ? [branch] : inputsOf(input)
+  })
+}
+
+function classesOf ({ kind, proto }: Node): Array<abstract new () => unknown> {
+  if (kind === 'proto') return [proto as abstract new () => unknown]
+  return proto === undefined || proto === null ? [] : classesOf(proto as Node)
+}
