@@ -1,6 +1,7 @@
 import { isObject } from '../../wire/objects.ts'
 import { lossOf } from '../../wire/values.ts'
 import { isAsyncFunction, isPlainObject, toJson } from '../foreign-value.ts'
+import { getOrAdd } from '../maps.ts'
 import type { StandardSchema, Validate } from './standard-schema.ts'
 
 export interface ArkType extends StandardSchema {
@@ -9,6 +10,7 @@ export interface ArkType extends StandardSchema {
 }
 
 interface Node {
+  readonly id: string
   readonly kind: string
   /** The members of a union, or else the node itself. */
   readonly branches: readonly Node[]
@@ -48,8 +50,14 @@ export function buildArkTypeSend (schema: ArkType): Validate {
   rejectAsyncArkType(schema)
   const stripping = schema.onDeepUndeclaredKey('delete')
   const standard = stripping['~standard']
-  const root = new Place([stripping.internal])
+  const root = placeOf([stripping.internal], new Map())
   return (value) => standard.validate(root.flatten(value))
+}
+
+/** Equal places are shared, or a recursive type would keep one for each path that it has sent. */
+function placeOf (nodes: readonly Node[], places: Map<string, Place>): Place {
+  const inputs = [...new Set(nodes.flatMap(inputsOf))]
+  return getOrAdd(places, inputs.map(({ id }) => id).sort().join(), () => new Place(inputs, places))
 }
 
 /**
@@ -58,13 +66,14 @@ export function buildArkTypeSend (schema: ArkType): Validate {
  * getters no encoder reads. So where the schema lists fields, it gets an object literal.
  */
 class Place {
+  readonly #places: Map<string, Place>
   readonly #structures: readonly Structure[]
   readonly #classes: ReadonlyArray<abstract new () => unknown>
   /** The places inside, created on first use, because a type may be recursive. */
   #children: { readonly declared: ReadonlyMap<string, Place>, readonly other: Place } | undefined
 
-  constructor (nodes: readonly Node[]) {
-    const inputs = [...new Set(nodes.flatMap(inputsOf))]
+  constructor (inputs: readonly Node[], places: Map<string, Place>) {
+    this.#places = places
     this.#structures = inputs.flatMap(({ inner }) => inner.structure ?? [])
     this.#classes = inputs.flatMap(classesOf)
   }
@@ -91,11 +100,12 @@ class Place {
     const props = this.#structures.flatMap(({ props }) => props)
     const others = this.#structures.flatMap(({ index = [], sequence }) =>
       [...index.map(({ value }) => value), ...sequence === undefined ? [] : [sequence.element]])
-    const placeOf = (key: string): Place =>
-      new Place([...others, ...props.filter((prop) => prop.key === key).map(({ value }) => value)])
+    const nodesAt = (key: string): Node[] =>
+      [...others, ...props.filter((prop) => prop.key === key).map(({ value }) => value)]
     const keys = new Set(props.map(({ key }) => key).filter((key) => typeof key === 'string'))
     return {
-      declared: new Map([...keys].map((key) => [key, placeOf(key)])), other: new Place(others)
+      declared: new Map([...keys].map((key) => [key, placeOf(nodesAt(key), this.#places)])),
+      other: placeOf(others, this.#places)
     }
   }
 }
