@@ -11,6 +11,7 @@ void t.test('cursors that end while their client does not read retain nothing', 
   /** Like the send queue of a socket that never drains. */
   const drainWaiters: unknown[] = []
   const follower: Follower<string> = {
+    id: 'node.1',
     group: { prepareWith: () => () => 'frame', schemaHash: () => 'hash' },
     sendIfReady: () => false,
     drained: () => new Promise((resolve) => { drainWaiters.push(resolve) }),
