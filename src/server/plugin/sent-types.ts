@@ -1,14 +1,20 @@
 import type { FastifyTypeProvider } from 'fastify'
-import type { OnWire } from '../plugin/contract.ts'
-import type { Serialized } from '../plugin/schema-types.ts'
+import type { RawSend } from '../handler/context.ts'
+import type { MessagesOf, Serialized, StandardSchema } from './schema-types.ts'
 
 /*
- * The types of an `output`, a `message` and the data of an error.
+ * The types of `send`, an `output`, a `message` and the data of an error.
  *
  * A type provider may say that a handler returns a schema's output type, and that the wire carries
  * its input type. That holds for a codec, which is encoded, and for a default. But a one-way
  * transform can only be parsed, so where it changes the type, these types swap the two sides.
  */
+
+export type SendOf<TP extends FastifyTypeProvider, S, RG> = RG extends { Send: infer P }
+  ? P
+  : MessagesOf<S> extends { send: infer P }
+    ? Given<TP, P>
+    : RawSend
 
 /** What a handler passes for a schema. */
 export type Given<TP extends FastifyTypeProvider, S> =
@@ -17,6 +23,12 @@ export type Given<TP extends FastifyTypeProvider, S> =
 /** What the wire then carries. */
 export type Sent<TP extends FastifyTypeProvider, S> =
   IsReversed<TP, S> extends true ? Corrected<Box<S>, 'input', 'output'> : OnWire<TP, S>
+
+/** The side of a transforming schema that the type provider does not give to handlers. */
+type OnWire<TP extends FastifyTypeProvider, S> =
+  S extends StandardSchema<infer In, infer Out>
+    ? [Serialized<TP, S>, Out] extends [Out, Serialized<TP, S>] ? In : Out
+    : Serialized<TP, S>
 
 type IsReversed<TP extends FastifyTypeProvider, S> = true extends HasOneWay<Box<S>>
   ? IsSame<Serialized<TP, S>, TypeOf<Box<S>, 'output'>>
