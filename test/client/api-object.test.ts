@@ -159,7 +159,7 @@ void t.test('a call works without Object.hasOwn, as in Safari before 15.4', asyn
   let result: Promise<string>
   try {
     Reflect.set(Object, 'hasOwn', undefined)
-    result = api.notes.find({ form: new FormData() })
+    result = api.notes.find({ since: new Date(0) })
   } finally {
     Object.hasOwn = hasOwn
   }

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { createProcedure } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'
-import { startRoute } from '../helpers/server.ts'
+import { startRoute, startServer } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
 
 void t.test('a handler whose middleware is running does not start', async (t) => {
@@ -12,10 +12,14 @@ void t.test('a handler whose middleware is running does not start', async (t) =>
     checking.open()
     await checked.opened
   }).mutation({ handler })
-  const { app, url } = await startRoute(t, {
-    init (_args, ws) { ws.revokeOn('ann') },
-    procedures: { save },
-    terminate () { terminated.open() }
+  const { app, url } = await startServer(t, (app) => {
+    app.get('/', {
+      websocketHandler: {
+        init (_args, ws) { ws.revokeOn('ann') },
+        procedures: { save },
+        terminate () { terminated.open() }
+      }
+    })
   })
   const client = await connect(t, url('/'))
   client.send(JSON.stringify({ $call: 'save', ref: 1 }))

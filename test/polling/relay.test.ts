@@ -21,7 +21,7 @@ interface Node extends TestServer {
 // Each test first waits for its nodes to discover each other, which takes no CPU time.
 t.jobs = 4
 
-const handler: Handler = { ...echo, init: (_args, ws) => { ws.subscribe('all') } }
+const handler: Handler = { ...echo, init: (_args, ws) => { ws.subscribe('all') }, handleGap () {} }
 
 async function startNode (
   t: Test, network: MemoryNetwork, options: ServerOptions['websock'] = {}

@@ -8,7 +8,7 @@ const KINDS = ['and', 'or']
 const DEPTH = 12
 
 const echo = (input: unknown): unknown => input
-const { minor } = z.core.version
+const minor: number = z.core.version.minor
 const skip = minor < 7 && 'zod reuses pending results only since 4.7'
 /** These versions take a pending visit for a reference cycle. */
 const isUnsafe = minor === 5 || minor === 6

@@ -1,9 +1,11 @@
+import Fastify from 'fastify'
 import t from 'tap'
 import type { LogEntry } from '../../src/index.ts'
 import {
   Cursor, type CursorSource, type Follower
 } from '../../src/server/pubsub/history/cursor.ts'
 import { EncodedEntry } from '../../src/server/pubsub/history/encoded-entry.ts'
+import { ThrottledLogger } from '../../src/server/throttled-logger.ts'
 import { usedMemory } from '../helpers/memory.ts'
 import { turns } from '../helpers/until.ts'
 
@@ -11,6 +13,7 @@ void t.test('cursors that end while their client does not read retain nothing', 
   /** Like the send queue of a socket that never drains. */
   const drainWaiters: unknown[] = []
   const follower: Follower<string> = {
+    id: 'follower',
     group: { prepareWith: () => () => 'frame', schemaHash: () => 'hash' },
     sendIfReady: () => false,
     drained: () => new Promise((resolve) => { drainWaiters.push(resolve) }),
@@ -19,7 +22,13 @@ void t.test('cursors that end while their client does not read retain nothing', 
   const references: Array<WeakRef<object>> = []
   const feed: CursorSource<string> & ConstructorParameters<typeof EncodedEntry>[0] = {
     config: { key: 'key', field: 'position', messages: 10 },
-    owner: { hasHistory: true, onResume () {}, onHistoryGap () {}, onUnsendable () {} },
+    owner: {
+      hasHistory: true,
+      logger: new ThrottledLogger(() => Fastify().log),
+      onResume () {},
+      onHistoryGap () {},
+      onUnsendable () {}
+    },
     withBroker: (operation) => operation(),
     async read () {
       const entry: LogEntry = { id: 'b', previous: 'a', payload: new Uint8Array() }

@@ -112,7 +112,7 @@ void t.test('a value whose copy would lose something is rejected without an engi
     [new Error('late'), /part is an instance of Error/],
     [new Blob(['a']), /part is an instance of Blob/],
     [new URLSearchParams('a=1'), /part is an instance of URLSearchParams/],
-    [Promise.resolve(), /part is an instance of Promise.*await it/]
+    [Promise.reject(new Error('denied')), /part is an instance of Promise.*await it/]
   ]
   for (const send of senders) {
     for (const [part, message] of rows) {

@@ -172,7 +172,7 @@ test('an invalid call logs ten paths, of at most 200 characters', async (t) => {
 })
 
 test('a warning about a result names 200 characters of the path', async (t) => {
-  const get = procedure.query({ handler: () => ({ [LONG_KEY]: Promise.resolve(SECRET) }) })
+  const get = procedure.query({ handler: () => ({ [LONG_KEY]: () => SECRET }) })
   const server = await startProcedures(t, { get })
   await server.peer.ask('get')
   const field = `output/${LONG_KEY}`.slice(0, 200)
@@ -392,12 +392,4 @@ test('a malformed payload from an engine is logged once', async (t, clock) => {
   const entries = node.logs.filter(({ msg }) => msg.includes('from the broker was dropped'))
   t.strictSame(entries.map(({ level }) => level), [WARN])
   t.notMatch(JSON.stringify(node.logs), SECRET)
-})
-
-test('a promise that is broadcast through an engine is logged', async (t) => {
-  const node = await startWithEngine(t)
-  node.websock.broadcast('news', { user: Promise.reject(new Error('denied')), text: SECRET })
-  await turns()
-  assertLogged(t, node, 'other nodes get an info or a message without', { level: WARN })
-  assertLogged(t, node, 'a promise that was broadcast', { level: ERROR, err: DENIED })
 })
