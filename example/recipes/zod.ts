@@ -1,6 +1,4 @@
-import {
-  serializerCompiler, validatorCompiler, type FastifyPluginAsyncZod
-} from 'fastify-type-provider-zod'
+import type { FastifyPluginAsyncZod } from 'fastify-type-provider-zod'
 import { z } from 'zod'
 
 const Say = z.object({ event: z.literal('say'), text: z.string().trim().min(1) })
@@ -8,8 +6,6 @@ const Said = z.object({ event: z.literal('said'), text: z.string() })
 
 /** An echo route with zod schemas. */
 export const echoWithZod: FastifyPluginAsyncZod = async (app) => {
-  app.setValidatorCompiler(validatorCompiler).setSerializerCompiler(serializerCompiler)
-
   app.get('/ws/zod', {
     schema: { websocket: { receive: Say, send: Said } },
     websocketHandler: {

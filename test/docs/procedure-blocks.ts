@@ -1,4 +1,3 @@
-import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
 import { WebSocket } from 'ws'
 import { z } from 'zod'
 import { createProcedure, type WebsockOptions } from '../../src/index.ts'
@@ -24,8 +23,6 @@ export function serveProcedures (
   t: Teardown, procedures: any, websock: WebsockOptions = {}
 ): Promise<TestServer> {
   return startServer(t, (app) => {
-    app.setValidatorCompiler(validatorCompiler)
-    app.setSerializerCompiler(serializerCompiler)
     app.get('/', { websocketHandler: { init: ({ query }, ws) => ws.ok(query), procedures } })
   }, { websock: { heartbeatIntervalMs: 0, ...websock } })
 }

@@ -1,5 +1,4 @@
 import Fastify from 'fastify'
-import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
 import websock, { createCaller, type WebsockOptions } from 'fastify-websock'
 import type { Test } from 'tap'
 import { procedures } from '../server/route.ts'
@@ -23,8 +22,6 @@ export const FIELDS: CardFields = {
 export async function setUp (t: Test, options: WebsockOptions = {}) {
   const server = Fastify()
   t.teardown(() => server.close())
-  server.setValidatorCompiler(validatorCompiler)
-  server.setSerializerCompiler(serializerCompiler)
   server.decorate('store', new Store())
   await server.register(websock, options)
 
