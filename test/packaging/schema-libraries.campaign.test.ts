@@ -19,7 +19,6 @@ const FILES = [
   'messages/standard-schemas',
   'messages/zod-codecs',
   'procedures/async-schemas',
-  'procedures/file-marks',
   'procedures/input-values',
   'procedures/output-values',
   'procedures/schema-libraries',

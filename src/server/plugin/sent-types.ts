@@ -17,8 +17,10 @@ export type SendOf<TP extends FastifyTypeProvider, S, RG> = RG extends { Send: i
     : RawSend
 
 /** What a handler passes for a schema. */
-export type Given<TP extends FastifyTypeProvider, S> =
-  IsReversed<TP, S> extends true ? Corrected<Box<S>, 'output', 'input'> : Serialized<TP, S>
+// Without the wrapping objects, checking an app takes a third more instantiations.
+export type Given<TP extends FastifyTypeProvider, S> = (IsReversed<TP, S> extends true
+  ? { type: Corrected<Box<S>, 'output', 'input'> }
+  : { type: Serialized<TP, S> })['type']
 
 /** What the wire then carries. */
 export type Sent<TP extends FastifyTypeProvider, S> =
