@@ -19,3 +19,9 @@ export interface Issue {
   readonly message: string
   readonly path?: ReadonlyArray<PropertyKey | { readonly key: PropertyKey }> | undefined
 }
+
+/**
+ * Where the values of a schema come from. Those of a client have limits, and only the validation
+ * of an `input` may return a promise.
+ */
+export type Source = 'app' | 'message' | 'input'

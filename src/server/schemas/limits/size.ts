@@ -1,0 +1,28 @@
+/**
+ * Returns about the length that a received value has as JSON, whichever codec has carried it.
+ * A codec may decode cycles and shared parts, so each object counts once.
+ */
+export function sizeOf (message: unknown): number {
+  const containers = new Set<object>()
+  let size = 0
+  const add = (value: unknown): void => {
+    size += typeof value === 'string' ? value.length + 3 : 2
+    if (typeof value === 'object' && value !== null) containers.add(value)
+  }
+  add(message)
+  // The loop also visits the containers that it adds.
+  for (const container of containers) {
+    if (ArrayBuffer.isView(container)) {
+      size += container.byteLength
+    } else if (Array.isArray(container) || container instanceof Set) {
+      for (const item of container) add(item)
+    } else {
+      const entries = container instanceof Map ? container : Object.entries(container)
+      for (const [key, value] of entries) {
+        add(key)
+        add(value)
+      }
+    }
+  }
+  return size
+}
