@@ -1,0 +1,20 @@
+/*
+ * V8 stores the integer keys of an object in an array, so a copy of `{ "1000": 0 }` that is made
+ * key by key takes 12 kB. It changes to a hash table, for good, at a key that is too large for that.
+ */
+
+const HUGE_KEY = 2 ** 30
+
+/** Frees the array in which V8 may hold the integer keys of an object. Its content is unchanged. */
+export function compactIntegerKeys (object: object): void {
+  if (!hasIntegerKey(object) || HUGE_KEY in object) return
+  Reflect.set(object, HUGE_KEY, 0)
+  Reflect.deleteProperty(object, HUGE_KEY)
+}
+
+/** Integer keys come first. Another key that starts with a digit only costs a little time. */
+function hasIntegerKey (object: object): boolean {
+  // eslint-disable-next-line no-unreachable-loop -- `Object.keys` would allocate an array
+  for (const key in object) return key >= '0' && key < ':'
+  return false
+}
