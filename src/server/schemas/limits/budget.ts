@@ -17,8 +17,8 @@ const READS_PER_BYTE = 1
 const CHARACTERS_PER_READ = 64
 
 /** An async schema starts all items before the first can fail, and each takes kilobytes. */
-const MIN_PENDING = 20_000
-const BYTES_PER_PENDING = 50
+const MIN_PENDING = 40_000
+const BYTES_PER_PENDING = 25
 
 const TOO_COMPLEX = 'needs too many attempts to match its schema: ' +
   'send less nesting, or give the members of the recursive union a discriminator'
