@@ -11,6 +11,8 @@ import { runNpm } from '../helpers/npm.ts'
 
 const FILES = [
   'docs/validation',
+  'limits/zod',
+  'limits/zod-differential',
   'messages/async-schemas',
   'messages/foreign-promises',
   'messages/growth',

@@ -67,7 +67,6 @@ export function meterSchema (schema: ZodSchema, isItem: boolean): void {
   const isContainer = CONTAINERS.has(internals.def.type)
   // Without checks both are the same, and zod replaces `parse` with a faster one after a first use.
   const isBare = internals.run === internals.parse
-  if (step === runUnion) unbindOnlyMember(schema)
 
   replaceFunction<ZodRun>(internals, 'run', (own) => (payload, context) => {
     const run = isBare ? internals.parse : own
@@ -94,14 +93,6 @@ export function meterSchema (schema: ZodSchema, isItem: boolean): void {
   })
 }
 
-/** A union of one member has kept that member's function, from before it was wrapped. */
-function unbindOnlyMember ({ _zod: internals }: ZodSchema): void {
-  const [member, ...others] = internals.def.options as ZodSchema[]
-  if (member === undefined || others.length > 0) return
-  const parse: ZodRun = (payload, context) => member._zod.run(payload, context)
-  Reflect.set(internals, 'parse', parse)
-}
-
 /** True if the value, and not the schema, decides how many parts can fail. */
 export function isCollection ({ type, catchall }: ZodDefinition): boolean {
   if (type !== 'object') return CONTAINERS.has(type)
@@ -112,8 +103,10 @@ export function isCollection ({ type, catchall }: ZodDefinition): boolean {
 function stepOf (def: ZodDefinition): Step | undefined {
   if (CONTAINERS.has(def.type)) return buildContainerStep(def)
   if (def.type === 'intersection') return runIntersection
-  const triesMembers = def.discriminator === undefined || def.unionFallback === true
-  return def.type === 'union' && triesMembers ? runUnion : undefined
+  if (def.type !== 'union' || (def.discriminator !== undefined && def.unionFallback !== true)) {
+    return undefined
+  }
+  return (def.options as unknown[]).length > 1 ? runUnion : undefined
 }
 
 function buildContainerStep (def: ZodDefinition): Step {
