@@ -78,7 +78,7 @@ export function meterSchema (schema: ZodSchema, isItem: boolean): void {
     const { value } = payload
     meter.items = undefined
     try {
-      const outcome = step === undefined ? run(payload, context) : step(run, payload, context, meter)
+      const outcome = step?.(run, payload, context, meter) ?? run(payload, context)
       if (outcome instanceof Promise) {
         if (isContainer || items !== undefined) meter.budget?.spendPending()
       } else if (items !== undefined && typeof value === 'object') {
@@ -179,7 +179,9 @@ function readFields ({ type, shape, items, catchall }: ZodDefinition): Fields {
  * A union never reports the issues of a member with a wrong literal. So that member need not read
  * the rest of the value, which may be the whole document.
  */
-function failsByTag ({ value, issues }: ZodPayload, tags: readonly Tag[], context: object): boolean {
+function failsByTag (
+  { value, issues }: ZodPayload, tags: readonly Tag[], context: object
+): boolean {
   if (!isObject(value)) return false
   for (const [key, { _zod: tag }] of tags) {
     if (value[key] === undefined || tag.values?.has(value[key]) !== false) continue
