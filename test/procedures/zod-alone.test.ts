@@ -35,11 +35,14 @@ for (const [result, toResult] of Object.entries(RESULTS)) {
         const { data, error } = await alone.safeParseAsync(value)
         const issues = error?.issues.map(({ path, message }) =>
           ({ path: path.map(String), message }))
-        const expected = { data, issues, calls }
+        const callsAlone = calls
         calls = 0
         const outcome = await outcomeOf(caller[`p${i}`](value))
-        const actual = { data: issues ? undefined : outcome.data, issues: outcome.issues, calls }
-        t.strictSame(actual, expected, `schema ${i} of seed ${seed}`, { shape, value })
+        const actual = { data: issues ? undefined : outcome.data, issues: outcome.issues }
+        t.strictSame(actual, { data, issues }, `schema ${i} of seed ${seed}`, { shape, value })
+        // A union's members with a wrong literal are skipped.
+        if (JSON.stringify(shape).includes('"union"')) t.ok(calls <= callsAlone)
+        else t.equal(calls, callsAlone)
       }
     }
   })

@@ -46,8 +46,9 @@ for (const [union, wrap] of Object.entries(WRAPPERS)) {
         runs++
         return text !== 'bad'
       })
+      // With a bare literal, the members of another kind would not be parsed at all.
       const Filter: z.ZodType = z.lazy(() => wrap(z.union(KINDS.map((kind) =>
-        z.object({ kind: z.literal(kind), name, next: Filter.optional() })))))
+        z.object({ kind: z.literal(kind).readonly(), name, next: Filter.optional() })))))
       const { api } = await serve(t, 'zod', {
         search: procedure.query({ input: Filter, handler: echo })
       })
