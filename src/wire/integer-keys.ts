@@ -12,6 +12,13 @@ export function compactIntegerKeys (object: object): void {
   Reflect.deleteProperty(object, HUGE_KEY)
 }
 
+/** Like a spread, for an object whose keys a client may have chosen. */
+export function copyFields (object: object): Record<string, unknown> {
+  const copy = { ...object }
+  compactIntegerKeys(copy)
+  return copy
+}
+
 /** Integer keys come first. Another key that starts with a digit only costs a little time. */
 function hasIntegerKey (object: object): boolean {
   // eslint-disable-next-line no-unreachable-loop -- `Object.keys` would allocate an array

@@ -1,3 +1,4 @@
+import { copyFields } from '../../wire/integer-keys.ts'
 import { isObject } from '../../wire/objects.ts'
 import { lossOf } from '../../wire/values.ts'
 import { isAsyncFunction, isPlainObject, toJson } from '../foreign-value.ts'
@@ -85,7 +86,7 @@ class Place {
     if (this.#classes.some((Class) => given instanceof Class)) return given
     const value = toJson(given)
     if (!isObject(value) || Array.isArray(value)) return value
-    const copy: Record<string, unknown> = { ...value }
+    const copy = copyFields(value)
     if (!isPlainObject(value)) {
       const keys = [...declared.keys()].filter((key) => key in value)
       // The copy of a Map would hide from the encoder that its content is lost.

@@ -1,5 +1,6 @@
 import { isDate } from 'node:util/types'
 import type { WithDates } from '../../../wire/dates.ts'
+import { compactIntegerKeys, copyFields } from '../../../wire/integer-keys.ts'
 import { formatDate, hasBuiltInJson } from './iso-date.ts'
 
 type Fields = Record<string, unknown>
@@ -85,9 +86,10 @@ class Walk {
       if (this.marks === undefined || key === '__proto__') continue
       tree ??= {}
       tree[key] = this.marks
-      if (copy === object) copy = { ...object }
+      if (copy === object) copy = copyFields(object)
       copy[key] = converted
     }
+    if (tree !== undefined) compactIntegerKeys(tree)
     this.marks = tree
     return copy
   }

@@ -1,3 +1,4 @@
+import { compactIntegerKeys } from '../../../wire/integer-keys.ts'
 import { FST_WEBSOCK_UNSENDABLE } from '../../errors.ts'
 import { looksThenable, messageOf, toJson } from '../../foreign-value.ts'
 import { findField, isContainer } from '../../lost-values.ts'
@@ -45,7 +46,9 @@ export function omitFunctions (
     })
     if (!hasChanged) return value
     const fields = Object.fromEntries(entries)
-    return Array.isArray(source) ? Array.from(source, (_item, index) => fields[index]) : fields
+    if (Array.isArray(source)) return Array.from(source, (_item, index) => fields[index])
+    compactIntegerKeys(fields)
+    return fields
   }
   const value = omit(result)
   return field === undefined ? undefined : { value, field }
