@@ -4,6 +4,7 @@ import { ignoreRejection, isThenable } from '../foreign-value.ts'
 /*
  * Parsers accept far deeper nesting than recursive serializers can write. Without a limit, one
  * client could send a message that closes every connection to which the handler relays it.
+ * Likewise, JSON.parse reads `1e999` as Infinity, which cannot be sent. One walk finds both.
  */
 
 /** Codecs are assumed to encode at least this depth, and are only tested for deeper messages. */
@@ -22,17 +23,17 @@ export interface DepthLimit {
 /**
  * Returns a codec that throws a RangeError when it decodes a message that is nested too deeply.
  *
- * @param isJson True for the default JSON codec, whose text shows when a message is shallow.
+ * @param isJson True for the default JSON codec, which must not return an infinite number.
  */
 export function limitDepth (codec: AnyCodec, isJson: boolean, limit: DepthLimit): AnyCodec {
   const checkDepth = buildCheckDepth(limit, isJson)
-  const shallowDepth = limit.encoders.length === 0 ? limit.max : Math.min(limit.max, SAFE_DEPTH)
+  const shallowDepth = Math.min(limit.max, SAFE_DEPTH)
   const limited: AnyCodec = {
     opcode: codec.opcode,
     encode: (message) => codec.encode(message),
     decode (data) {
       const message = codec.decode?.(data)
-      if (!isJson || mayExceed(data, shallowDepth)) checkDepth(message)
+      if (!isJson || !isShallowJson(message, shallowDepth)) checkDepth(message)
       return message
     }
   }
@@ -57,24 +58,39 @@ function * checkEach (
   }
 }
 
-/** Each level of JSON needs an opening and a closing bracket, so most texts need no inspection. */
-function mayExceed (json: string, depth: number): boolean {
-  if (json.length <= 2 * depth) return false
-  let brackets = 0
-  for (const bracket of '[{') {
-    for (let at = json.indexOf(bracket); at !== -1; at = json.indexOf(bracket, at + 1)) {
-      if (++brackets > depth) return true
-    }
+/**
+ * The fast path, which allocates nothing. Returns false as soon as it finds more than `levels`
+ * levels, and throws for an infinite number that it meets before.
+ */
+function isShallowJson (value: unknown, levels: number): boolean {
+  if (typeof value !== 'object' || value === null) {
+    rejectInfinity(value)
+    return true
   }
-  return false
+  if (levels === 0) return false
+  if (Array.isArray(value)) {
+    for (let i = 0; i < value.length; i++) if (!isShallowJson(value[i], levels - 1)) return false
+    return true
+  }
+  for (const key in value) {
+    const field = (value as Record<string, unknown>)[key]
+    if (typeof field !== 'string' && !isShallowJson(field, levels - 1)) return false
+  }
+  return true
+}
+
+function rejectInfinity (value: unknown): void {
+  if (typeof value === 'number' && !Number.isFinite(value)) {
+    throw new RangeError('a number of a message is too large')
+  }
 }
 
 function buildCheckDepth (
-  { max, encoders }: DepthLimit, isTree: boolean
+  { max, encoders }: DepthLimit, isJson: boolean
 ): (message: unknown) => void {
   let encodable: number | undefined
   return (message) => {
-    const depth = measureDepth(message, max + 1, isTree)
+    const depth = measureDepth(message, max + 1, isJson)
     if (depth > max) {
       throw new RangeError(`a message is nested more than ${max} levels deep (maxMessageDepth)`)
     }
@@ -89,20 +105,20 @@ function buildCheckDepth (
 /**
  * Counts the levels of objects and arrays, up to `stopAt`, without recursion.
  *
- * @param isTree False when the value may have cycles or shared parts, which some codecs decode.
+ * @param isJson True to reject infinite numbers. Other codecs may decode cycles or shared parts.
  */
-function measureDepth (message: unknown, stopAt: number, isTree: boolean): number {
+function measureDepth (message: unknown, stopAt: number, isJson: boolean): number {
   let level = isContainer(message) ? [message] : []
   let seen: Set<object> | undefined
   let depth = 0
   for (; level.length > 0 && depth < stopAt; depth++) {
     // Small messages are done before they would need the set.
-    if (!isTree && (depth > SAFE_DEPTH || level.length > SMALL_LEVEL)) seen ??= new Set()
+    if (!isJson && (depth > SAFE_DEPTH || level.length > SMALL_LEVEL)) seen ??= new Set()
     const next: object[] = []
     for (const container of level) {
       if (seen?.has(container) === true) continue
       seen?.add(container)
-      addChildren(container, next)
+      addChildren(container, next, isJson)
     }
     level = next
   }
@@ -113,16 +129,20 @@ function isContainer (value: unknown): value is object {
   return typeof value === 'object' && value !== null && !ArrayBuffer.isView(value)
 }
 
-function addChildren (container: object, children: object[]): void {
+function addChildren (container: object, children: object[], isJson: boolean): void {
   if (Array.isArray(container) || container instanceof Set) {
-    for (const item of container) if (isContainer(item)) children.push(item)
+    for (const item of container) {
+      if (isContainer(item)) children.push(item)
+      else if (isJson) rejectInfinity(item)
+    }
   } else if (container instanceof Map) {
-    addChildren([...container.keys(), ...container.values()], children)
+    addChildren([...container.keys(), ...container.values()], children, isJson)
   } else {
     // Only own properties: the prototype of a protobufjs message leads to its whole schema.
     for (const key of Object.keys(container)) {
       const value = (container as Record<string, unknown>)[key]
       if (isContainer(value)) children.push(value)
+      else if (isJson) rejectInfinity(value)
     }
   }
 }
