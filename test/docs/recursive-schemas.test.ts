@@ -12,7 +12,7 @@ import { Peer, procedure } from '../procedures/server.ts'
 import { readChecklist } from './published-code.ts'
 import { runBlock } from './run-block.ts'
 
-const DEFAULT_DEPTH = 1000
+const DEFAULT_DEPTH = 256
 const SMALL_HEAP = '--max-old-space-size=256'
 const BURST = 50
 const MISMATCH = /closed 1008 message does not match/

@@ -25,19 +25,19 @@ function startEcho (
   })
 }
 
-void t.test('accepts 1,000 levels by default, and can send them again', async (t) => {
+void t.test('can send 1,000 levels again if the option accepts them', async (t) => {
   const child = { anyOf: [{ $ref: '#' }, { type: 'integer' }] }
   const recursive = { $id: 'tree', type: 'object', properties: { a: child } }
   for (const schema of [typed(), Type.Unknown(), recursive]) {
-    const server = await startEcho(t, {}, schema)
+    const server = await startEcho(t, { maxMessageDepth: 1000 }, schema)
     const client = await connect(t, server.url('/'))
     t.equal(await client.ask(nestedObjects(1000)), nestedObjects(1000))
   }
 })
 
-void t.test('closes with 1007 for a deeper message', async (t) => {
+void t.test('closes with 1007 above 256 levels by default', async (t) => {
   const server = await startEcho(t)
-  for (const message of [nestedArrays(1001), nestedObjects(1001), nestedArrays(100_000)]) {
+  for (const message of [nestedArrays(257), nestedObjects(257), nestedArrays(100_000)]) {
     t.strictSame(await endAfter(t, server.url('/'), message), UNDECODABLE)
   }
 })
@@ -65,10 +65,11 @@ void t.test('passes a message that is too deep to handleInvalid, with the cause'
   })
 })
 
-void t.test('relays the deepest message through topics, also to another node', async (t) => {
+void t.test('relays 1,000 levels through topics, also to another node', async (t) => {
   const network = new MemoryNetwork()
   const kept = topic<{ Message: object }>('kept', { keep: { messages: 5, ms: 60_000 } })
   const startNode = (): Promise<TestServer> => startUntyped(t, {
+    websocketOptions: { maxMessageDepth: 1000 },
     schema: { websocket: { receive: typed(), send: Type.Unknown(), info: Type.Unknown() } },
     websocketHandler: {
       async init (_args, ws) {
@@ -93,6 +94,16 @@ void t.test('relays the deepest message through topics, also to another node', a
   t.match(await receiver.next(), nestedObjects(1000))
 })
 
+void t.test('replays a stored message that is deeper than the limit', async (t) => {
+  const kept = topic<{ Message: object }>('kept', { keep: { messages: 5, ms: 60_000 } })
+  const { app, url } = await startUntyped(t, {
+    schema: { websocket: { send: Type.Unknown() } },
+    websocketHandler: { async init (_args, ws) { await ws.follow(kept, undefined, { last: 1 }) } }
+  }, { websock: { engine: new MemoryNetwork({ log: true }).createEngine() } })
+  await app.websock.broadcast(kept, { data: JSON.parse(nestedObjects(1000)), at: new Date(0) })
+  t.match(await (await connect(t, url('/'))).next(), nestedObjects(1000))
+})
+
 void t.test('limits the messages of a codec, even in a tiny compressed frame', async (t) => {
   const codec: BinaryCodec = {
     opcode: 'binary',
@@ -100,7 +111,7 @@ void t.test('limits the messages of a codec, even in a tiny compressed frame', a
     decode: (data) => JSON.parse(inflateSync(data).toString())
   }
   const server = await startEcho(t, { codec })
-  t.strictSame(await endAfter(t, server.url('/'), deflateSync(nestedArrays(1001))), UNDECODABLE)
+  t.strictSame(await endAfter(t, server.url('/'), deflateSync(nestedArrays(257))), UNDECODABLE)
 })
 
 void t.test('limits each message of decodeAll', async (t) => {

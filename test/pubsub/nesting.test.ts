@@ -3,7 +3,7 @@ import { MemoryNetwork } from '../../src/engines/memory-engine.ts'
 import { startTwo } from '../helpers/cluster.ts'
 import { until } from '../helpers/until.ts'
 
-/** The default of `maxMessageDepth`, plus room for the application to wrap what it received. */
+/** What stored messages may have, plus room for the application to wrap what it received. */
 const DEPTH = 1_000 + 50
 
 type Container = readonly [wrap: (inner: unknown) => unknown, unwrap: (outer: any) => unknown]
