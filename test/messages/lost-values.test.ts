@@ -9,7 +9,7 @@ import { WebSocket } from 'ws'
 import { z } from 'zod'
 import { connect, createApi } from '../../src/client/index.ts'
 import { topic, typed } from '../../src/index.ts'
-import { connect as connectRaw } from '../helpers/client.ts'
+import { connect as connectRaw, endAfter } from '../helpers/client.ts'
 import { startServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 import { procedure } from '../procedures/server.ts'
@@ -193,5 +193,61 @@ void t.test('a number that overflows closes its sender, and not those who get it
     socket.send(`{"to":[0,${number}]}`)
     t.equal((await once(socket, 'close'))[0], 1007)
   }
+  for (const text of ['1e999', `${'['.repeat(40)}1e999${']'.repeat(40)}`]) {
+    t.equal((await endAfter(t, url('/'), text)).code, 1007)
+  }
   t.strictSame(await other.askJson({ to: [Number.MAX_VALUE] }), { to: [Number.MAX_VALUE] })
+})
+
+void t.test('a value that only the sender\'s codec carries closes no receiver', async (t) => {
+  const refs: any[] = []
+  const { url, logs } = await startServer(t, (app) => {
+    const route = {
+      schema: { websocket: { receive: typed(), send: typed() } },
+      websocketHandler: {
+        init (_args: unknown, ws: any) {
+          ws.subscribe('moves')
+          refs.push(ws.ref)
+        },
+        handleIn (move: any, _state: unknown, ws: any) {
+          if (move.way === 'publish') ws.publish('moves', move)
+          else refs[0].post(move)
+        },
+        async handleInfo (move: any, _state: unknown, ws: any) {
+          await Promise.resolve()
+          ws.send(move)
+          return ws.push(move)
+        }
+      }
+    }
+    app.get('/json', route as never)
+    app.get('/msgpack', { ...route, websocketOptions: { codec: msgpack } } as never)
+  })
+  const other = await connectRaw(t, url('/json'))
+  const sender = await connectRaw(t, url('/msgpack'))
+  for (const way of ['publish', 'post']) {
+    sender.send(encode({ way, to: [NaN, -Infinity, 1] }))
+    const expected = { way, to: [null, null, 1] }
+    t.strictSame([await other.nextJson(), await other.nextJson()], [expected, expected])
+  }
+  sender.send(encode({ way: 'post', to: Uint8Array.of(1) }))
+  t.hasStrict(await other.nextJson(), { way: 'post' })
+  t.match(logs, [{ msg: /without one of its values/, err: { message: /NaN/ } }])
+})
+
+void t.test('a lost value that no other connection has sent still fails handleInfo', async (t) => {
+  const { url } = await startServer(t, (app) => {
+    app.get('/', {
+      schema: { websocket: { receive: typed(), send: typed() } },
+      websocketHandler: {
+        init (_args: unknown, ws: any) { ws.subscribe('moves') },
+        handleIn (way: unknown, _state: unknown, ws: any) {
+          if (way === 1) ws.post({ to: NaN })
+          else app.websock.publish('moves', { to: 0 })
+        },
+        handleInfo: (_move: unknown, _state: unknown, ws: any) => ws.push({ to: NaN })
+      }
+    } as never)
+  })
+  for (const way of [1, 2]) t.equal((await endAfter(t, url('/'), way)).code, 1011)
 })
