@@ -1,6 +1,6 @@
 /*
  * V8 stores the integer keys of an object in an array, so a copy of `{ "1000": 0 }` that is made
- * key by key takes 12 kB. It changes to a hash table, for good, at a key that is too large for that.
+ * key by key takes 12 kB. It changes to a hash table, for good, at a key that is too large.
  */
 
 const HUGE_KEY = 2 ** 30
