@@ -22,3 +22,11 @@ export function copyUnpooled (data: string | Uint8Array): Buffer {
 export function compact<Bytes extends Uint8Array> (bytes: Bytes): Bytes | Buffer {
   return bytes.byteLength === bytes.buffer.byteLength ? bytes : copyUnpooled(bytes)
 }
+
+/**
+ * Copies a string. V8 represents a substring as a view of its source, so a short key that was cut
+ * from a large message would keep that whole message in memory.
+ */
+export function copyString (text: string): string {
+  return JSON.parse(JSON.stringify(text)) as string
+}

@@ -90,14 +90,6 @@ test('maxConcurrentCalls counts streams apart from queries and mutations', async
   t.strictSame(started, ['read 1', 'write 1', 'feed 1', 'feed 2'])
 })
 
-test('waiting calls may fill maxMailboxBytes exactly', async (t) => {
-  const read = procedure.query({ handler: (_input, call) => aborted(call.signal) })
-  const maxMailboxBytes = 2 * JSON.stringify({ $call: 'read', ref: 1 }).length
-  const { send, replies } = await start(t, { read }, { maxConcurrentCalls: 1, maxMailboxBytes })
-  for (const ref of [1, 2, 3, 4]) await send({ $call: 'read', ref })
-  t.strictSame(replies(), ['4 429'])
-})
-
 test('maxSubscriptions limits joins that subscribe to nothing', async (t) => {
   const room = procedure.join({ handler () {} })
   const { send, replies } = await start(t, { room }, { maxSubscriptions: 2 })

@@ -1,16 +1,13 @@
 import { AsyncResource } from 'node:async_hooks'
-import type { WaitingInputs } from './waiting-inputs.ts'
 
 /** Implements `maxConcurrentCalls` for one class of calls. Those above it wait in order. */
 export class Slots {
   readonly #max: number
-  readonly #inputs: WaitingInputs
   readonly #running = new Set<object>()
   readonly #waiting = new Map<object, () => void>()
 
-  constructor (max: number, inputs: WaitingInputs) {
+  constructor (max: number) {
     this.#max = max
-    this.#inputs = inputs
   }
 
   get isFull (): boolean { return this.#running.size >= this.#max }
@@ -19,18 +16,14 @@ export class Slots {
 
   take (call: object): void { this.#running.add(call) }
 
-  /** Calls `start` when the call has got a slot. Throws if there is no room for its input. */
-  wait (call: object, inputBytes: number, start: () => void): void {
-    this.#inputs.add(call, inputBytes)
+  /** Calls `start` when the call has got a slot. */
+  wait (call: object, start: () => void): void {
     // It must keep the async context of its own callback, which holds a tracer's span.
     this.#waiting.set(call, AsyncResource.bind(start))
   }
 
   /** Returns true if the call was waiting. Its `start` is forgotten. */
-  stopWaiting (call: object): boolean {
-    this.#inputs.delete(call)
-    return this.#waiting.delete(call)
-  }
+  stopWaiting (call: object): boolean { return this.#waiting.delete(call) }
 
   release (call: object): void {
     if (!this.#running.delete(call) || this.#waiting.size === 0) return

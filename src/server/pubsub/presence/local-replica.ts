@@ -1,7 +1,8 @@
+import { copyString } from '../../bytes.ts'
 import { FST_WEBSOCK_UNTRACKABLE } from '../../errors.ts'
 import { getOrAdd } from '../../maps.ts'
 import { Budget } from './budget.ts'
-import { checkKey, copyMeta, copyString } from './meta.ts'
+import { checkKey, copyMeta } from './meta.ts'
 import { MAX_NODE_BYTES, Replica, type ReplicaOwner } from './replica.ts'
 import { idOf, StoredEntry } from './stored-entry.ts'
 

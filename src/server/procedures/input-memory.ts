@@ -1,0 +1,67 @@
+import { estimateSize } from '../connection/estimate-size.ts'
+import type { CallsOwner } from './owner.ts'
+
+/** The limit, as a multiple of `maxMessageBytes` or `maxMailboxBytes`, whichever is larger. */
+const LIMIT_FACTOR = 32
+/** Parsed JSON stays below this multiple of its length. Nested integer keys take 49 times. */
+const PARSED_FACTOR = 64
+/**
+ * An input counts for at most this multiple of its frame, which leaves room for denser codecs and
+ * for a schema's defaults. A transform may return large objects that the app retains anyway.
+ */
+const MAX_FACTOR = 2 * PARSED_FACTOR
+/** Up to this share of the limit, inputs count with their worst case, which needs no walk. */
+const UNMEASURED_SHARE = 1 / 8
+/** A call's other fields. The limits on the number of calls cover those. */
+const ENVELOPE_BYTES = 256
+
+/**
+ * Counts the parsed inputs of one class of a connection's calls. A handler may retain its input, so
+ * that counts until the call has ended and settled.
+ */
+export class InputMemory {
+  readonly maxBytes: number
+  readonly #hasBatchingCodec: boolean
+  #bytes = 0
+  #onRoom: (() => void) | undefined
+
+  constructor ({ limits, route }: CallsOwner) {
+    this.maxBytes = LIMIT_FACTOR * Math.max(limits.maxMessageBytes, limits.maxMailboxBytes)
+    this.#hasBatchingCodec = route.hasBatchingCodec
+  }
+
+  get isExceeded (): boolean { return this.#bytes > this.maxBytes }
+
+  /** Like `measure`, but returns an upper bound while there is plenty of room. */
+  estimate (input: unknown, frameBytes: number): number {
+    const worstCase = frameBytes * PARSED_FACTOR
+    const isAffordable = this.#bytes + worstCase <= this.maxBytes * UNMEASURED_SHARE
+    return isAffordable && !this.#hasBatchingCodec ? worstCase : this.measure(input, frameBytes)
+  }
+
+  /** Returns at most `maxBytes`, so that any input fits if it is the only one. */
+  measure (input: unknown, frameBytes: number): number {
+    // The size of a frame says nothing about one of several messages in it.
+    if (this.#hasBatchingCodec) return estimateSize(input, new Set(), this.maxBytes, new Set())
+    const maxBytes = Math.min(frameBytes * MAX_FACTOR, this.maxBytes)
+    // A codec may return substrings, which retain their whole frame.
+    const minBytes = frameBytes - ENVELOPE_BYTES
+    return Math.max(estimateSize(input, new Set(), maxBytes, new Set()), minBytes)
+  }
+
+  hasRoomFor (bytes: number): boolean { return this.#bytes + bytes <= this.maxBytes }
+
+  add (bytes: number): void { this.#bytes += bytes }
+
+  remove (bytes: number): void {
+    this.#bytes -= bytes
+    if (this.isExceeded) return
+    this.#onRoom?.()
+    this.#onRoom = undefined
+  }
+
+  /** Resolves when `isExceeded` has become false. Only the holder of the mailbox may call it. */
+  awaitRoom (): Promise<void> {
+    return new Promise((resolve) => { this.#onRoom = resolve })
+  }
+}
