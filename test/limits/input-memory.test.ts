@@ -104,8 +104,15 @@ void t.test('one input of each kind fits, whatever its size', async (t) => {
 
 void t.test('many small calls do not wait for each other', async (t) => {
   const { send, started } = await startCalls(t, { maxConcurrentCalls: 300 })
-  for (let ref = 100; ref < 400; ref++) await send({ ...READ, ref, input: { text: 'hello' } })
+  for (let ref = 100; ref < 400; ref++) await send({ ...READ, ref, input: { ids: [1, 2] } })
   t.equal(started().length, 3 * 300)
+})
+
+void t.test('a join with a tiny input fits beside the largest one', async (t) => {
+  const { send, outcomes } = await startCalls(t)
+  const inputs = [LARGEST, { room: 'lobby' }, 'lobby', { rooms: [] }, { room: 'x'.repeat(200) }]
+  for (const [ref, input] of inputs.entries()) await send({ ...ROOM, ref, input })
+  t.strictSame(outcomes(), ['0 ok', '1 ok', '2 ok', '3 409', '4 409'])
 })
 
 void t.test('a stream above the limit fails with 429, until another has ended', async (t) => {

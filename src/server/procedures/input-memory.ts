@@ -1,4 +1,5 @@
 import { estimateSize } from '../connection/estimate-size.ts'
+import { isPlainObject } from '../foreign-value.ts'
 import type { CallsOwner } from './owner.ts'
 
 /** The limit, as a multiple of `maxMessageBytes` or `maxMailboxBytes`, whichever is larger. */
@@ -14,6 +15,10 @@ const MAX_FACTOR = 2 * PARSED_FACTOR
 const UNMEASURED_SHARE = 1 / 8
 /** A call's other fields. The limits on the number of calls cover those. */
 const ENVELOPE_BYTES = 256
+/** They also cover a tiny input, such as `{ room: 'lobby' }`, which takes less than the call. */
+const TINY_FIELDS = 3
+const TINY_CHARACTERS = 128
+const TINY_FRAME_BYTES = 512
 
 /**
  * Counts the parsed inputs of one class of a connection's calls. A handler may retain its input, so
@@ -41,6 +46,7 @@ export class InputMemory {
 
   /** Returns at most `maxBytes`, so that any input fits if it is the only one. */
   measure (input: unknown, frameBytes: number): number {
+    if (frameBytes <= TINY_FRAME_BYTES && isTiny(input)) return 0
     // The size of a frame says nothing about one of several messages in it.
     if (this.#hasBatchingCodec) return estimateSize(input, new Set(), this.maxBytes, new Set())
     const maxBytes = Math.min(frameBytes * MAX_FACTOR, this.maxBytes)
@@ -64,4 +70,20 @@ export class InputMemory {
   awaitRoom (): Promise<void> {
     return new Promise((resolve) => { this.#onRoom = resolve })
   }
+}
+
+/** Recognizes the usual input of a join, at a fraction of the cost of measuring it. */
+function isTiny (input: unknown): boolean {
+  if (typeof input !== 'object' || input === null) {
+    return typeof input !== 'string' || input.length <= TINY_CHARACTERS
+  }
+  if (!isPlainObject(input)) return false
+  let fields = 0
+  let characters = 0
+  for (const key in input) {
+    const value = input[key]
+    if (++fields > TINY_FIELDS || typeof value === 'object') return false
+    characters += key.length + (typeof value === 'string' ? value.length : 0)
+  }
+  return characters <= TINY_CHARACTERS
 }
