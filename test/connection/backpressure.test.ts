@@ -3,6 +3,7 @@ import type { Socket } from 'node:net'
 import { setImmediate as turn } from 'node:timers/promises'
 import type { WebsocketContext, WebsockOptions } from '../../src/index.ts'
 import { connect, connectAndSend } from '../helpers/client.ts'
+import { disableTurns } from '../helpers/one-turn.ts'
 import { openRaw, text, wire, type RawClient } from '../helpers/raw.ts'
 import { startRoute, startServer, type Teardown, type TestServer } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
@@ -52,6 +53,7 @@ async function takenMeanwhile (held: Held): Promise<number> {
 }
 
 void t.test('a full mailbox pauses reading without losing messages', async (t) => {
+  disableTurns(t)
   for (const { limits, padding, mark } of [
     { limits: { maxMailboxLength: 10 }, padding: 60_000, mark: 11 * 60_020 },
     { limits: { maxMailboxLength: 10 }, padding: 100, mark: 11 * 120 },
@@ -78,6 +80,7 @@ void t.test('a full mailbox pauses reading without losing messages', async (t) =
 })
 
 void t.test('ws.pause() and a full mailbox pause reading independently', async (t) => {
+  disableTurns(t)
   for (const first of ['handler', 'mailbox']) {
     const held = await startHeld(t, { maxMailboxLength: 5 })
     const { client, socket, ws, open } = held

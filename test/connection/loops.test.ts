@@ -5,6 +5,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import { createProcedure, topic, type WebsockOptions } from '../../src/index.ts'
 import { connectManually } from '../helpers/manual-link.ts'
+import { disableTurns } from '../helpers/one-turn.ts'
 import { closeFrame, text } from '../helpers/raw.ts'
 import { startUntyped, type UntypedRoute } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
@@ -177,6 +178,7 @@ void t.test('a join\'s signal is aborted before its methods settle immediately',
 })
 
 void t.test('the last messages of a client can each await drained without a turn', async (t) => {
+  disableTurns(t)
   const slow = gate()
   let handled = 0
   const { client } = await start(t, {

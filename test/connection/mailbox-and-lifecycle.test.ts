@@ -6,6 +6,7 @@ import { Mailbox, type MailboxItem } from '../../src/server/connection/mailbox.t
 import { EventLoop } from '../../src/server/event-loop.ts'
 import { runPlan, World } from '../helpers/lifecycle.ts'
 import type { Op } from '../helpers/lifecycle-model.ts'
+import { disableTurns } from '../helpers/one-turn.ts'
 import { runs, weigh } from '../helpers/random.ts'
 import { CAMPAIGN } from '../helpers/scale.ts'
 import { watchProcess } from '../helpers/until.ts'
@@ -243,6 +244,7 @@ const finishingPlan = fc.record({
 })
 
 void t.test('random operations on a connection match the model', async (t) => {
+  disableTurns(t)
   const faults = watchProcess(t, 'unhandledRejection')
   const settings = runs(CAMPAIGN ? 400 : 150)
   const world = new World(t)
@@ -259,6 +261,7 @@ void t.test('random operations on a connection match the model', async (t) => {
 })
 
 void t.test('random operations during a shutdown with finish match the model', async (t) => {
+  disableTurns(t)
   const faults = watchProcess(t, 'unhandledRejection')
   const settings = runs(CAMPAIGN ? 400 : 60)
   const world = new World(t)

@@ -6,12 +6,14 @@ import { runInNewContext } from 'node:vm'
 import { Mailbox, type MailboxItem } from '../../src/server/connection/mailbox.ts'
 import { EventLoop } from '../../src/server/event-loop.ts'
 import { connect } from '../helpers/client.ts'
+import { disableTurns } from '../helpers/one-turn.ts'
 import { openRaw, text, wire } from '../helpers/raw.ts'
 import { startRoute } from '../helpers/server.ts'
 
 // Ordering and limits are checked against a model in mailbox-and-lifecycle.test.ts.
 
 void t.test('frames of one read are handled in one tick, without a promise', async (t) => {
+  disableTurns(t)
   const frames = 1000
   let [promises, seen] = [0, 0]
   let ticked = false

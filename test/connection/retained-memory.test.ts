@@ -3,6 +3,7 @@ import { deflateRawSync, constants } from 'node:zlib'
 import t from 'tap'
 import type { WebsocketOptions } from '../../src/index.ts'
 import { KIB, MIB, retainedBy } from '../helpers/memory.ts'
+import { disableTurns } from '../helpers/one-turn.ts'
 import { binary, frame, openRaw, text } from '../helpers/raw.ts'
 import { startRoute, type Teardown } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
@@ -32,6 +33,7 @@ const LARGE_FRAMES = {
 
 for (const [kind, bytes] of Object.entries(LARGE_FRAMES)) {
   void t.test(`maxMailboxBytes bounds the memory of queued ${kind} messages`, async (t) => {
+    disableTurns(t)
     const { client, socket } = await connectBlocked(t, { maxMailboxBytes: 4 * MIB })
     const flood = Buffer.concat(Array.from({ length: 800 }, () => bytes))
     const retained = await retainedBy(async () => {
@@ -46,6 +48,7 @@ const SMALL_FRAMES = { binary: binary(Buffer.alloc(20)), pong: frame(10, 'x'.rep
 
 for (const [kind, bytes] of Object.entries(SMALL_FRAMES)) {
   void t.test(`a small queued ${kind} frame does not pin the socket read around it`, async (t) => {
+    disableTurns(t)
     const { client, socket } = await connectBlocked(t, { maxMailboxBytes: 64 * MIB })
     // The text is copied into a string, so only the small frame could keep the read alive.
     const read = Buffer.concat([text('x'.repeat(30 * KIB)), bytes, text('x'.repeat(30 * KIB))])

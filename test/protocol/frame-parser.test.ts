@@ -30,6 +30,8 @@ class RecordingSink implements FrameSink {
 
   readonly inflate = inflateMessage
 
+  mustYield (): boolean { return false }
+
   receiveText (text: string, bytes: number): void { this.calls.push(`text ${text} ${bytes}`) }
   receiveBinary (data: Buffer): void { this.calls.push(`binary ${data.toString('hex')}`) }
   receiveControl (opcode: 'ping' | 'pong', data: Buffer): void {

@@ -3,6 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import t from 'tap'
 import { Type } from '@fastify/type-provider-typebox'
 import type { TerminateReason, WebsocketContext, WebsocketOptions } from '../../src/index.ts'
+import { disableTurns } from '../helpers/one-turn.ts'
 import { closeFrame, frame, openRaw, text, wire, type RawClient } from '../helpers/raw.ts'
 import { startRoute, startServer, type Teardown } from '../helpers/server.ts'
 import { turns } from '../helpers/until.ts'
@@ -148,6 +149,7 @@ void t.test('terminate runs promptly when a broadcast overflows its own sender',
 })
 
 void t.test('nothing is broadcast to a peer after its close frame or FIN', async (t) => {
+  disableTurns(t)
   const fragments = [frame(1, 'in ', { fin: false }), frame(0, 'pieces')]
   for (const [frames, event, close] of [
     [[closeFrame(1000)], 'data', ['close 1000']],

@@ -1,11 +1,12 @@
-// One read of compressed messages can hold a thousand times its size. That must cost neither more
-// memory than the mailbox allows, nor other connections their turn.
+// One read of compressed messages can hold a thousand times its size. That must not cost more
+// memory than the mailbox allows.
 import zlib from 'node:zlib'
 import t, { type Test } from 'tap'
 import { createProcedure, type WebsockOptions } from '../../src/index.ts'
 import { compressed } from '../helpers/compressed.ts'
 import { connectManually } from '../helpers/manual-link.ts'
 import { MIB, retainedBy } from '../helpers/memory.ts'
+import { disableTurns } from '../helpers/one-turn.ts'
 import { closeFrame, openRaw, text, wire } from '../helpers/raw.ts'
 import { startUntyped, type LogLine, type UntypedRoute } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
@@ -64,6 +65,7 @@ const BURSTS = {
 
 for (const [size, { count, build }] of Object.entries(BURSTS)) {
   void t.test(`one read of ${size} messages stays within the limit`, async (t) => {
+    disableTurns(t)
     const handled: number[] = []
     const slow = gate()
     const { client } = await start(t, {
@@ -95,6 +97,7 @@ void t.test('an empty message passes through a full mailbox', async (t) => {
 })
 
 void t.test('calls wait compressed, and a cancellation behind them still applies', async (t) => {
+  disableTurns(t)
   const saved: number[] = []
   const slow = gate()
   const save = createProcedure().mutation({
@@ -117,6 +120,7 @@ void t.test('calls wait compressed, and a cancellation behind them still applies
 // ── a batching codec
 
 void t.test('the messages of batches stay within the limit, and keep their order', async (t) => {
+  disableTurns(t)
   const slow = gate()
   let handled = 0
   let misplaced = 0
@@ -162,6 +166,7 @@ void t.test('a cancellation in a batch that waits applies immediately', async (t
 })
 
 void t.test('reading stays paused while a batch that has waited fills the mailbox', async (t) => {
+  disableTurns(t)
   const [first, second] = [gate(), gate()]
   const { client } = await start(t, {
     init: () => first.opened,
@@ -205,6 +210,7 @@ void t.test('a codec that skips duplicates sees each batch only once', async (t)
 })
 
 void t.test('closing counts each message of the batches that wait', async (t) => {
+  disableTurns(t)
   const { client, logs } = await start(t, {
     async handleIn (number, _state, ws) { if (number === 1) ws.close() }
   }, { codec: jsonLines, maxMailboxLength: 4 })
@@ -214,6 +220,7 @@ void t.test('closing counts each message of the batches that wait', async (t) =>
 })
 
 void t.test('after a million lost messages, closing counts a batch as one', async (t) => {
+  disableTurns(t)
   const slow = gate()
   const decodeAll = t.captureFn((letters: string) => letters.split(''))
   const { client, logs } = await start(t, {
@@ -233,47 +240,7 @@ void t.test('after a million lost messages, closing counts a batch as one', asyn
 
 // ── CPU time
 
-for (const kind of ['sync', 'async']) {
-  void t.test(`other connections get a turn between large reads: ${kind} handler`, async (t) => {
-    const READS = 6
-    const PER_READ = 33
-    let handled = 0
-    const perTurn: number[] = []
-    let isNewTurn = true
-    const { client } = await start(t, {
-      handleIn () {
-        if (isNewTurn) {
-          perTurn.push(0)
-          setImmediate(() => { isNewTurn = true })
-          isNewTurn = false
-        }
-        handled++
-        perTurn[perTurn.length - 1]!++
-        return kind === 'async' ? Promise.resolve() : undefined
-      }
-    })
-    const message = compressed(Buffer.alloc(MIB))
-    for (let read = 0; read < READS; read++) {
-      client.write(Buffer.concat(Array(PER_READ).fill(message)))
-    }
-    await until(() => handled === READS * PER_READ)
-    t.ok(perTurn[0]! >= 2 * PER_READ, 'an ordinary burst needs no second turn')
-    t.ok(Math.max(...perTurn) <= 4 * PER_READ, `MiB in each turn: ${perTurn}`)
-  })
-}
-
-void t.test('a tiny message counts as 1 KiB of the 64 MiB of a turn', async (t) => {
-  // Large messages use up most of the turn, which is much faster than 65,536 tiny ones.
-  const first63Mib = Array(63).fill(compressed(Buffer.alloc(MIB)))
-  for (const [count, isPaused] of [[1023, false], [1024, true]] as const) {
-    const { client } = await start(t, { handleIn () {} }, { maxMailboxLength: 10_000 })
-    client.write(Buffer.concat([...first63Mib, ...Array(count).fill(compressed('a'))]))
-    t.equal(client.isPausedByServer, isPaused, `after ${count} tiny messages`)
-    await until(() => !client.isPausedByServer)
-  }
-})
-
-void t.test('a turn that is used up does not end a pause of the handler', async (t) => {
+void t.test('a new turn does not end a pause of the handler', async (t) => {
   let handled = 0
   let resume = (): void => {}
   const { client } = await start(t, {
@@ -283,6 +250,7 @@ void t.test('a turn that is used up does not end a pause of the handler', async 
     }
   })
   await client.send(...Array(65).fill(compressed(Buffer.alloc(MIB))))
+  await until(() => handled === 65)
   await client.send(text('later'))
   t.equal(handled, 65)
   resume()

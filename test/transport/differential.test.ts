@@ -4,6 +4,7 @@ import {
 } from '../helpers/differential.ts'
 import { hasInvalidText, readFrame } from '../helpers/frames.ts'
 import { buildScript } from '../helpers/fuzz.ts'
+import { disableTurns } from '../helpers/one-turn.ts'
 import { FUZZ_SEED, randomFrom } from '../helpers/random.ts'
 import { CAMPAIGN } from '../helpers/scale.ts'
 import { HTTPS } from '../helpers/server.ts'
@@ -32,6 +33,7 @@ t.setTimeout(Math.max(300_000, TRIALS * 240))
 
 for (const [name, trials, tls] of [['TCP', TRIALS], ['TLS', TRIALS / 4, HTTPS]] as const) {
   void t.test(`random streams over ${name} give the same results as with ws`, async (t) => {
+    disableTurns(t)
     const servers = await startServers(t, tls)
     const counts = { trials: 0, seen: 0, bytes: 0 }
     const ends: Record<string, number> = {}

@@ -2,6 +2,7 @@ import { duplexPair } from 'node:stream'
 import { randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
 import t from 'tap'
+import { disableTurns } from '../helpers/one-turn.ts'
 import {
   binary, closeFrame, frame, handshake, openRaw, RawClient, text, wire
 } from '../helpers/raw.ts'
@@ -122,6 +123,7 @@ void t.test('one result delivers messages of every size in order', async (t) => 
 })
 
 void t.test('responses to the messages of one read are coalesced into one write', async (t) => {
+  disableTurns(t)
   let writes = 0
   const server = await startRoute(t, {
     init ({ request }) {

@@ -60,6 +60,6 @@ export class DrainLimit {
   /** False if the server only waits for the client, which cannot extend the limit by itself. */
   get #hasBacklog (): boolean {
     const { callbackRuns, mailbox, transport, waitingMutations } = this.#connection
-    return callbackRuns || mailbox.frames > 0 || waitingMutations > 0 || transport.readingPaused
+    return callbackRuns || mailbox.frames > 0 || waitingMutations > 0 || transport.mayHaveUnread
   }
 }

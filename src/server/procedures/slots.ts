@@ -1,19 +1,25 @@
 import { AsyncResource } from 'node:async_hooks'
+import type { CallsOwner } from './owner.ts'
 import type { WaitingInputs } from './waiting-inputs.ts'
+
+type TimeSlice = CallsOwner['transport']['slice']
 
 /** Implements `maxConcurrentCalls` for one class of calls. Those above it wait in order. */
 export class Slots {
   readonly #max: number
   readonly #inputs: WaitingInputs
+  readonly #slice: TimeSlice
   readonly #running = new Set<object>()
   readonly #waiting = new Map<object, () => void>()
 
-  constructor (max: number, inputs: WaitingInputs) {
+  constructor (max: number, inputs: WaitingInputs, slice: TimeSlice) {
     this.#max = max
     this.#inputs = inputs
+    this.#slice = slice
   }
 
-  get isFull (): boolean { return this.#running.size >= this.#max }
+  /** Also true while a free slot waits for its turn, so that no call overtakes another. */
+  get isFull (): boolean { return this.#running.size >= this.#max || this.#waiting.size > 0 }
 
   get waiting (): object[] { return [...this.#waiting.keys()] }
 
@@ -33,13 +39,26 @@ export class Slots {
   }
 
   release (call: object): void {
-    if (!this.#running.delete(call) || this.#waiting.size === 0) return
+    if (!this.#running.delete(call)) return
+    this.#slice.measure()
+    if (this.#waiting.size > 0) this.#startSoon()
+  }
+
+  /** Not inside the code that has settled the other call, or that is closing the connection. */
+  #startSoon (): void {
+    queueMicrotask(() => {
+      if (this.#slice.isUsedUp) this.#slice.wait(() => this.#startSoon())
+      else this.#startFirst()
+    })
+  }
+
+  #startFirst (): void {
     const [first] = this.#waiting
-    if (first === undefined) return
+    if (first === undefined || this.#running.size >= this.#max) return
     const [next, start] = first
     this.stopWaiting(next)
     this.#running.add(next)
-    // Not inside the code that has settled the other call.
-    queueMicrotask(start)
+    start()
+    this.#slice.measure()
   }
 }
