@@ -12,6 +12,7 @@ export interface Ajv {
   readonly RULES: { readonly keywords: Readonly<Record<string, boolean | undefined>> }
   addFormat (name: string, format: unknown): unknown
   addKeyword (definition: object): unknown
+  getKeyword (keyword: string): unknown
   removeKeyword (keyword: string): unknown
 }
 

@@ -4,7 +4,7 @@ import { readServerOptions } from '../workarounds/servers.ts'
 
 /** Fastify's `ajv` option. */
 export interface AjvOptions {
-  readonly customOptions?: { readonly formats?: object }
+  readonly customOptions?: { readonly formats?: object, readonly coerceTypes?: unknown }
   readonly onCreate?: (ajv: Ajv) => void
 }
 

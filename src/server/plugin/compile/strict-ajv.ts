@@ -2,6 +2,7 @@ import AjvCompiler from '@fastify/ajv-compiler'
 import type { FastifyInstance, FastifySchemaCompiler } from 'fastify'
 import type { ValidateFunction } from '../../schemas/compilers.ts'
 import type { SchemaObject } from '../../schemas/json-schema/subschemas.ts'
+import { addLimits } from './ajv-limits.ts'
 import { AppKeywords, type Ajv } from './app-keywords.ts'
 import type { AjvOptions, CompilerOptions } from './compiler-options.ts'
 
@@ -67,6 +68,7 @@ function createCompiler (
       for (const [name, format] of Object.entries(customOptions?.formats ?? {})) {
         ajv.addFormat(name, format)
       }
+      addLimits(ajv)
       onCreate?.(ajv)
     },
     customOptions: {

@@ -20,6 +20,9 @@ import { flatten } from './union.ts'
 
 export type Purpose = 'validate' | 'serialize'
 
+/** Changes or replaces the copy of one subschema. */
+export type Rewrite = (copy: Record<string, unknown>) => Record<string, unknown>
+
 /** Keywords that only serve as targets of references, which the copy replaces. */
 const IDENTIFIERS = ['$anchor', '$defs', '$id', '$schema', 'definitions']
 /** `~kind` would tell TypeBox that the rewritten schema is still a union. */
@@ -35,8 +38,12 @@ export function canBundle (root: Located): boolean {
  * Returns a part of a schema in a form that can be compiled alone: with the targets of its
  * references in `definitions`, and with discriminated unions rewritten as conditions. A schema
  * that needs neither is returned as it is.
+ *
+ * @param rewrite Applies to every subschema, so shared schemas are copied too.
  */
-export function bundle (part: Located, purpose: Purpose, isRoot: boolean): SchemaObject {
+export function bundle (
+  part: Located, purpose: Purpose, isRoot: boolean, rewrite?: Rewrite
+): SchemaObject {
   const reachable = reachableFrom([part])
   const unions = new Map<SchemaObject, NestedUnion>()
   for (const located of reachable) {
@@ -49,8 +56,8 @@ export function bundle (part: Located, purpose: Purpose, isRoot: boolean): Schem
   const hasReferences = reachable.some((located) => targetOf(located) !== undefined)
   // Given a schema with the `$id` of a shared one, Fastify's serializer forgets the shared one.
   const standsAlone = isRoot || (!hasReferences && !('$id' in part.schema))
-  if (unions.size === 0 && standsAlone) return part.schema
-  const copy = new Bundler(unions, purpose).copyRoot(dereference(part))
+  if (unions.size === 0 && standsAlone && rewrite === undefined) return part.schema
+  const copy = new Bundler(unions, purpose, rewrite).copyRoot(dereference(part))
   return purpose === 'validate' ? withRefinements(copy, skippedRefinementsOf(part)) : copy
 }
 
@@ -72,7 +79,7 @@ interface NestedUnion {
   readonly mixed: readonly Located[]
 }
 
-function findNestedUnion (located: Located): NestedUnion | undefined {
+export function findNestedUnion (located: Located): NestedUnion | undefined {
   if ('if' in located.schema) return undefined
   const members = flatten(located)
   const discriminator = findDiscriminator(members)
@@ -90,7 +97,7 @@ function rejectsObjects (located: Located): boolean {
     type !== undefined && ![type].flat().includes('object'))
 }
 
-function isRecursive (located: Located): boolean {
+export function isRecursive (located: Located): boolean {
   return reachableFrom(childrenOf(located)).some(({ schema }) => schema === located.schema)
 }
 
@@ -105,7 +112,7 @@ export function reachableFrom (starts: readonly Located[]): Located[] {
   return [...found.values()]
 }
 
-function childrenOf (located: Located): Located[] {
+export function childrenOf (located: Located): Located[] {
   const { $defs, definitions, ...applied } = located.schema
   const target = targetOf(located)
   const children = target === undefined ? [] : [target]
@@ -122,12 +129,16 @@ function targetOf (located: Located): Located | undefined {
 class Bundler {
   readonly #unions: ReadonlyMap<SchemaObject, NestedUnion>
   readonly #purpose: Purpose
+  readonly #rewrite: Rewrite | undefined
   readonly #names = new Map<SchemaObject, string>()
   readonly #definitions: Record<string, SchemaObject> = {}
 
-  constructor (unions: ReadonlyMap<SchemaObject, NestedUnion>, purpose: Purpose) {
+  constructor (
+    unions: ReadonlyMap<SchemaObject, NestedUnion>, purpose: Purpose, rewrite: Rewrite | undefined
+  ) {
     this.#unions = unions
     this.#purpose = purpose
+    this.#rewrite = rewrite
   }
 
   copyRoot (root: Located): SchemaObject {
@@ -137,6 +148,14 @@ class Bundler {
   }
 
   #copy (located: Located): Record<string, unknown> {
+    return this.#finish(this.#copyKeywords(located))
+  }
+
+  #finish (copy: Record<string, unknown>): Record<string, unknown> {
+    return this.#rewrite?.(copy) ?? copy
+  }
+
+  #copyKeywords (located: Located): Record<string, unknown> {
     const union = this.#unions.get(located.schema)
     const replaced = union === undefined ? [] : UNION_KEYWORDS
     const copy = cloneSchema(located.schema, [...IDENTIFIERS, ...replaced])
@@ -156,10 +175,11 @@ class Bundler {
     const cases = groups.map(([value, group]): Case => {
       const members = group.map((member) => this.#copy(member))
       const [first = {}] = members
-      return { value, schema: members.length === 1 ? first : { [keyword]: members } }
+      return { value, schema: members.length === 1 ? first : this.#finish({ [keyword]: members }) }
     })
     // With the failed condition as its first member, the error is about the discriminator.
-    const otherwise = { [keyword]: [hasValueOf(field, cases), ...this.#copyOtherTypes(union)] }
+    const otherwise =
+      this.#finish({ [keyword]: [hasValueOf(field, cases), ...this.#copyOtherTypes(union)] })
     if (this.#purpose === 'serialize') {
       const then = toDecisionTree(field, cases)
       return Object.assign(copy, { if: hasValueOf(field, cases), then, else: otherwise })
@@ -182,7 +202,8 @@ class Bundler {
 
   /** Ajv compiles a shared schema only once, but a copy of it for every member that uses it. */
   #canStayShared (reference: Located, target: Located): boolean {
-    return isSharedReference(reference.schema.$ref as string, reference) &&
+    return this.#rewrite === undefined &&
+      isSharedReference(reference.schema.$ref as string, reference) &&
       !reachableFrom([target]).some(({ schema }) => this.#unions.has(schema))
   }
 

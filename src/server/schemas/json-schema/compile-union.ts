@@ -1,6 +1,7 @@
 import { bundle, canBundle, findRecursiveMembers, type Purpose } from './bundle.ts'
 import type { MessageCompilers } from '../compilers.ts'
 import type { Literal } from './discriminator.ts'
+import { buildMeter, type Meter } from './meter.ts'
 import { dereference, withoutReferences, type Located } from './references.ts'
 import { skippedRefinementsOf, withRefinements, type Refinements } from './refinements.ts'
 import type { SchemaObject } from './subschemas.ts'
@@ -11,13 +12,18 @@ import {
 /** Says how to build one kind of function, a validator or a serializer, from parts of a schema. */
 export interface Builder<T> {
   readonly purpose: Purpose
+  /** True for the validator of a client's messages. */
+  readonly isLimited?: boolean
   /** @param source The part of the user's schema that `schema` was made from. */
-  readonly compile: (schema: object, source: Located) => T
+  readonly compile: (schema: object, source: Located, meter?: Meter) => T
   /** @param fallback Handles messages without a discriminator, if the schema may allow them. */
   readonly combine: (
     union: DiscriminatedUnion, members: ReadonlyMap<Literal, T>, fallback: T | undefined
   ) => T
 }
+
+/** Makes a part self-contained. */
+type Extract = (part: Located) => { schema: SchemaObject, meter: Meter | undefined }
 
 /**
  * Compiles a schema so that discriminated unions are dispatched by their discriminator.
@@ -29,9 +35,13 @@ export function compileDispatching<T> (
   schema: object, compilers: MessageCompilers, builder: Builder<T>
 ): T {
   const root = compilers.locate(schema)
+  const extract: Extract = (part) => {
+    const meter = builder.isLimited === true ? buildMeter(part, compilers) : undefined
+    return { schema: bundle(part, builder.purpose, part === root, meter?.rewrite), meter }
+  }
   try {
     return compilers.isJsonSchema(schema) && canBundle(root)
-      ? compilePart(root, builder, (part) => bundle(part, builder.purpose, part === root))
+      ? compilePart(root, builder, extract)
       : compilePart(withoutReferences(root), builder, undefined)
   } catch {
     // Either the compiler does not accept a part, for example because a custom keyword contains a
@@ -41,17 +51,17 @@ export function compileDispatching<T> (
 }
 
 /**
- * @param extract Makes a part self-contained. Without it, parts are compiled as they are.
+ * @param extract Without it, parts are compiled as they are.
  * @param outer The refinements of the references that have led to this part.
  */
 function compilePart<T> (
-  part: Located, builder: Builder<T>, extract: ((part: Located) => SchemaObject) | undefined,
-  outer: Refinements = []
+  part: Located, builder: Builder<T>, extract: Extract | undefined, outer: Refinements = []
 ): T {
   const isSerializer = builder.purpose === 'serialize'
   const compileWhole = (whole: Located, refinements: Refinements): T => {
-    const schema = extract?.(whole) ?? whole.schema
-    return builder.compile(isSerializer ? schema : withRefinements(schema, refinements), whole)
+    const { schema, meter } = extract?.(whole) ?? { schema: whole.schema }
+    const refined = isSerializer ? schema : withRefinements(schema, refinements)
+    return builder.compile(refined, whole, meter)
   }
   const union = findDiscriminatedUnion(part)
   if (union === undefined) return compileWhole(part, outer)

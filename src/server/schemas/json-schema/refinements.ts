@@ -38,6 +38,13 @@ export function withRefinements (schema: SchemaObject, added: Refinements): Sche
   return Object.defineProperty(cloneSchema(schema, []), REFINE, { value })
 }
 
+/** Returns a schema that has only this refinement. */
+export function toRefinement (check: (value: unknown) => boolean, message: string): SchemaObject {
+  // Earlier versions of TypeBox 1 read `callback` or `refine`, and `message`.
+  const refinement = { check, error: () => message, callback: check, refine: check, message }
+  return withRefinements({}, [refinement])
+}
+
 function refinementsOf (schema: SchemaObject): Refinements {
   const refinements = schema[REFINE]
   return Array.isArray(refinements) ? refinements : []

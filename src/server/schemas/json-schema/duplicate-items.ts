@@ -1,0 +1,53 @@
+/**
+ * Finds equal items in linear time, by giving equal values the same number. It remembers the number
+ * of each object, so `uniqueItems` at every level of a tree still reads each value once.
+ */
+export class DuplicateFinder {
+  readonly #idsByValue = new Map<unknown, number>()
+  readonly #idsByContent = new Map<string, number>()
+  #nextId = 0
+
+  /** Returns the indexes that Ajv reports: those of the last duplicate and its nearest equal. */
+  find (items: readonly unknown[]): [i: number, j: number] | undefined {
+    const indexesById = new Map<number, number>()
+    let pair: [number, number] | undefined
+    for (const [i, item] of items.entries()) {
+      const id = this.#idOf(item)
+      const j = indexesById.get(id)
+      if (j !== undefined) pair = [i, j]
+      indexesById.set(id, i)
+    }
+    return pair
+  }
+
+  #idOf (value: unknown): number {
+    let id = this.#idsByValue.get(value)
+    if (id !== undefined) return id
+    if (typeof value === 'object' && value !== null) {
+      const content = this.#describe(value)
+      id = this.#idsByContent.get(content) ?? this.#nextId++
+      this.#idsByContent.set(content, id)
+    } else {
+      id = this.#nextId++
+    }
+    this.#idsByValue.set(value, id)
+    return id
+  }
+
+  /** Equal objects have the same description, whatever the order of their fields. */
+  #describe (value: object): string {
+    const ids = [this.#idOf(Object.getPrototypeOf(value)?.constructor ?? Object)]
+    for (const part of partsOf(value)) ids.push(this.#idOf(part))
+    return ids.join()
+  }
+}
+
+/** A codec can decode more than JSON has, such as dates, bytes and maps. */
+function partsOf (value: object): Iterable<unknown> {
+  if (Symbol.iterator in value) return value as Iterable<unknown>
+  if (value instanceof Date) return [value.getTime()]
+  if (value instanceof RegExp || value instanceof URL) return [String(value)]
+  const parts: unknown[] = []
+  for (const key of Object.keys(value).sort()) parts.push(key, Reflect.get(value, key))
+  return parts
+}
