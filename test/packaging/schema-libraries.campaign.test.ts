@@ -11,6 +11,7 @@ import { runNpm } from '../helpers/npm.ts'
 
 const FILES = [
   'docs/validation',
+  'limits/libraries',
   'messages/async-schemas',
   'messages/foreign-promises',
   'messages/growth',

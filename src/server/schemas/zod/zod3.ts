@@ -1,18 +1,16 @@
 import { isObject } from '../../../wire/objects.ts'
 import { search } from '../search.ts'
-import type { Result, Validate } from '../standard-schema.ts'
+import { Budget } from '../limits/budget.ts'
+import type { Result, Source, Validate } from '../standard-schema.ts'
 import { guardCallback, replaceFunction, runParse } from '../callbacks.ts'
+import { meter, parseMetered, type Parser } from './zod3-meter.ts'
 
-interface Zod3Schema {
-  readonly _def: {
-    readonly typeName: string
+interface Zod3Schema extends Parser {
+  readonly _def: Parser['_def'] & {
     readonly effect?: { readonly type: 'refinement' | 'transform' | 'preprocess' }
-    /** The fields of an object. */
-    readonly shape?: () => object
     /** The target of `z.lazy`, which zod does not cache. */
     readonly getter?: () => Zod3Schema
   }
-  safeParse (value: unknown): { readonly data?: unknown, readonly error?: Result }
 }
 
 const guarded = new WeakSet<Zod3Schema>()
@@ -22,12 +20,10 @@ export function isZod3Schema (value: unknown): value is Zod3Schema {
 }
 
 /** Builds the function that parses synchronously, and throws if a callback returns a promise. */
-export function buildZod3Validate (schema: Zod3Schema): Validate {
+export function buildZod3Validate (schema: Zod3Schema, source: Source): Validate {
   guardSchema(schema)
-  const parse = (value: unknown): Result => {
-    const { data, error } = schema.safeParse(value)
-    return error ?? { value: data }
-  }
+  const parse = (value: unknown): Result =>
+    parseMetered(schema, value, source === 'app' ? undefined : new Budget(value))
   return (value) => runParse(false, parse, value, undefined)
 }
 
@@ -43,6 +39,7 @@ function guardSchema (schema: Zod3Schema): Zod3Schema {
   if (guarded.has(schema)) return schema
   guarded.add(schema)
   const { _def: def } = schema
+  meter(schema)
   if (def.effect !== undefined) {
     guardCallback(def.effect, 'refinement')
     guardCallback(def.effect, 'transform')

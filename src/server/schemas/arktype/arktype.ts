@@ -1,12 +1,17 @@
-import { isObject } from '../../wire/objects.ts'
-import { lossOf } from '../../wire/values.ts'
-import { isAsyncFunction, isPlainObject, toJson } from '../foreign-value.ts'
-import { getOrAdd } from '../maps.ts'
-import type { StandardSchema, Validate } from './standard-schema.ts'
+import { compactIntegerKeys } from '../../../wire/integer-keys.ts'
+import { isObject } from '../../../wire/objects.ts'
+import { lossOf } from '../../../wire/values.ts'
+import { isAsyncFunction, isPlainObject, toJson } from '../../foreign-value.ts'
+import { getOrAdd } from '../../maps.ts'
+import type { Source, StandardSchema, Validate } from '../standard-schema.ts'
+import { allIntegerKeyBytes, integerKeyBytes, mayTake, TOO_MANY_INTEGER_KEYS } from './copies.ts'
+import { limitTraversals, type Scope } from './traversal.ts'
 
 export interface ArkType extends StandardSchema {
   readonly internal: Node
-  onDeepUndeclaredKey (behavior: 'delete'): ArkType
+  readonly $: Scope
+  allows (value: unknown): boolean
+  onDeepUndeclaredKey (behavior: 'delete' | 'reject'): ArkType
 }
 
 interface Node {
@@ -16,6 +21,8 @@ interface Node {
   readonly branches: readonly Node[]
   /** All nodes inside it. */
   readonly references: readonly Node[]
+  /** True if it has a morph or a default, or deletes keys. Only then does ArkType copy. */
+  readonly tfs: boolean
   /** The target of an alias. */
   readonly resolution?: Node
   readonly inner: {
@@ -38,8 +45,16 @@ export function isArkType (schema: object): schema is ArkType {
   return 'onDeepUndeclaredKey' in schema
 }
 
+export function buildArkTypeValidate (schema: ArkType, source: Source): Validate {
+  rejectAsyncArkType(schema)
+  const validate = limitTraversals(schema.$, schema['~standard'].validate)
+  if (source === 'app' || !schema.internal.tfs) return validate
+  return (value) =>
+    mayTake(allIntegerKeyBytes(value), value) ? validate(value) : TOO_MANY_INTEGER_KEYS
+}
+
 /** Throws for an async narrow or morph, because ArkType awaits neither. */
-export function rejectAsyncArkType ({ internal }: ArkType): void {
+function rejectAsyncArkType ({ internal }: ArkType): void {
   const functions = internal.references.flatMap(({ inner }) => inner.morphs ?? inner.predicate)
   if (!functions.some(isAsyncFunction)) return
   throw new TypeError('ArkType does not await its async function: do that work in the handler')
@@ -49,9 +64,16 @@ export function rejectAsyncArkType ({ internal }: ArkType): void {
 export function buildArkTypeSend (schema: ArkType): Validate {
   rejectAsyncArkType(schema)
   const stripping = schema.onDeepUndeclaredKey('delete')
-  const standard = stripping['~standard']
+  const strip = limitTraversals(schema.$, stripping['~standard'].validate)
   const root = placeOf([stripping.internal], new Map())
-  return (value) => standard.validate(root.flatten(value))
+  return (given) => {
+    const copies = { integerKeyBytes: 0 }
+    const value = root.flatten(given, copies)
+    if (mayTake(copies.integerKeyBytes, value)) return strip(value)
+    // ArkType copies every object that it strips, even one that has nothing to delete.
+    const isExact = !schema.internal.tfs && schema.onDeepUndeclaredKey('reject').allows(value)
+    return isExact ? { value } : TOO_MANY_INTEGER_KEYS
+  }
 }
 
 /** Equal places are shared, or a recursive type would keep one for each path that it has sent. */
@@ -78,10 +100,11 @@ class Place {
     this.#classes = inputs.flatMap(classesOf)
   }
 
-  flatten (given: unknown): unknown {
+  /** Adds what ArkType's copy of the result will take to `copies`. */
+  flatten (given: unknown, copies: { integerKeyBytes: number }): unknown {
     if (!isObject(given) || this.#structures.length === 0) return given
     const { declared, other } = this.#children ??= this.#buildChildren()
-    if (Array.isArray(given)) return Array.from(given, (item) => other.flatten(item))
+    if (Array.isArray(given)) return Array.from(given, (item) => other.flatten(item, copies))
     if (this.#classes.some((Class) => given instanceof Class)) return given
     const value = toJson(given)
     if (!isObject(value) || Array.isArray(value)) return value
@@ -92,7 +115,11 @@ class Place {
       if (keys.length === 0 && lossOf(value) !== undefined) return value
       for (const key of keys) if (!Object.hasOwn(copy, key)) copy[key] = value[key]
     }
-    for (const key of Object.keys(copy)) copy[key] = (declared.get(key) ?? other).flatten(copy[key])
+    compactIntegerKeys(copy)
+    copies.integerKeyBytes += integerKeyBytes(copy)
+    for (const key of Object.keys(copy)) {
+      copy[key] = (declared.get(key) ?? other).flatten(copy[key], copies)
+    }
     return copy
   }
 
