@@ -10,6 +10,9 @@ import type { Result } from '../standard-schema.ts'
 const MIN_BYTES = 64 * 1024 * 1024
 const BYTES_PER_BYTE = 64
 
+/** Looking for cycles would take longer than validating a small message. */
+const MAX_UNTRACKED = 100
+
 // How V8 grows the array, and when it changes to a hash table.
 const BYTES_PER_SLOT = 8
 const GROWTH = 1.5
@@ -28,14 +31,19 @@ export function mayTake (bytes: number, value: unknown): boolean {
 /** Adds up `integerKeyBytes` for a received value, which may have cycles. */
 export function allIntegerKeyBytes (message: unknown): number {
   let bytes = 0
-  const containers = new Set([message])
-  // The loop also visits the containers that it adds.
-  for (const container of containers) {
-    const isArray = Array.isArray(container)
-    if (!isArray && !isPlainObject(container)) continue
-    if (!isArray) bytes += integerKeyBytes(container)
-    for (const child of isArray ? container : Object.values(container)) {
-      if (typeof child === 'object') containers.add(child)
+  let seen: Set<unknown> | undefined
+  const queue = [message]
+  // The loop also visits the values that it adds.
+  for (const value of queue) {
+    if (queue.length > MAX_UNTRACKED) {
+      if ((seen ??= new Set()).has(value)) continue
+      seen.add(value)
+    }
+    if (Array.isArray(value)) {
+      for (const item of value) if (typeof item === 'object') queue.push(item)
+    } else if (isPlainObject(value)) {
+      bytes += integerKeyBytes(value)
+      for (const key in value) if (typeof value[key] === 'object') queue.push(value[key])
     }
   }
   return bytes
