@@ -11,6 +11,7 @@ import { runNpm } from '../helpers/npm.ts'
 
 const FILES = [
   'docs/validation',
+  'limits/libraries',
   'limits/zod',
   'limits/zod-differential',
   'messages/async-schemas',
