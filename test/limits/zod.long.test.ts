@@ -30,6 +30,7 @@ const CASES: Case[] = [
   ['rich text', 'richText', { type: 'name0', children: fill(paragraph) }, VALID],
   ['a JSON value', 'json', fill({ id: 1, tags: ['a', null], at: { x: 1 } }), VALID],
   ['cells with integer keys', 'cells', fill({ 1000: 0 }), VALID],
+  ['cells in an intersection', 'mergedCells', { rows: fill({ 1000: 0 }) }, /integer keys: use/],
   ['empty rows', 'rows', fill({}), /0\/name0 Invalid input/],
   ['empty rows in a union of one', 'onlyRows', fill({}), /0\/name0 Invalid input/],
   ['empty rows by id', 'rowsById', emptyRowsById, /r0\/name0 Invalid input/],

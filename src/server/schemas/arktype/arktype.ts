@@ -1,10 +1,13 @@
-import { compactIntegerKeys, copyFields } from '../../../wire/integer-keys.ts'
+import { copyFields } from '../../../wire/integer-keys.ts'
 import { isObject } from '../../../wire/objects.ts'
 import { lossOf } from '../../../wire/values.ts'
 import { isAsyncFunction, isPlainObject, toJson } from '../../foreign-value.ts'
 import { getOrAdd } from '../../maps.ts'
-import type { Source, StandardSchema, Validate } from '../standard-schema.ts'
-import { allIntegerKeyBytes, integerKeyBytes, mayTake, TOO_MANY_INTEGER_KEYS } from './copies.ts'
+import {
+  allIntegerKeyBytes, compactAll, integerKeyBytes, mayTake, TOO_MANY_INTEGER_KEYS
+} from '../limits/copies.ts'
+import { sizeOf } from '../limits/size.ts'
+import type { Result, Source, StandardSchema, Validate } from '../standard-schema.ts'
 import { limitTraversals, type Scope } from './traversal.ts'
 
 export interface ArkType extends StandardSchema {
@@ -41,6 +44,8 @@ interface Structure {
   readonly sequence?: { readonly element: Node }
 }
 
+const TOO_LARGE_TO_COPY: Result = { issues: [{ message: TOO_MANY_INTEGER_KEYS }] }
+
 export function isArkType (schema: object): schema is ArkType {
   return 'onDeepUndeclaredKey' in schema
 }
@@ -49,8 +54,13 @@ export function buildArkTypeValidate (schema: ArkType, source: Source): Validate
   rejectAsyncArkType(schema)
   const validate = limitTraversals(schema.$, schema['~standard'].validate)
   if (source === 'app' || !schema.internal.tfs) return validate
-  return (value) =>
-    mayTake(allIntegerKeyBytes(value), value) ? validate(value) : TOO_MANY_INTEGER_KEYS
+  return (value) => {
+    const bytes = allIntegerKeyBytes(value)
+    if (!mayTake(bytes, () => sizeOf(value))) return TOO_LARGE_TO_COPY
+    const result = validate(value) as Result
+    if (bytes > 0) compactAll(result.value)
+    return result
+  }
 }
 
 /** Throws for an async narrow or morph, because ArkType awaits neither. */
@@ -69,10 +79,10 @@ export function buildArkTypeSend (schema: ArkType): Validate {
   return (given) => {
     const copies = { integerKeyBytes: 0 }
     const value = root.flatten(given, copies)
-    if (mayTake(copies.integerKeyBytes, value)) return strip(value)
+    if (mayTake(copies.integerKeyBytes, () => sizeOf(value))) return strip(value)
     // ArkType copies every object that it strips, even one that has nothing to delete.
     const isExact = !schema.internal.tfs && schema.onDeepUndeclaredKey('reject').allows(value)
-    return isExact ? { value } : TOO_MANY_INTEGER_KEYS
+    return isExact ? { value } : TOO_LARGE_TO_COPY
   }
 }
 
@@ -115,7 +125,6 @@ class Place {
       if (keys.length === 0 && lossOf(value) !== undefined) return value
       for (const key of keys) if (!Object.hasOwn(copy, key)) copy[key] = value[key]
     }
-    compactIntegerKeys(copy)
     copies.integerKeyBytes += integerKeyBytes(copy)
     for (const key of Object.keys(copy)) {
       copy[key] = (declared.get(key) ?? other).flatten(copy[key], copies)

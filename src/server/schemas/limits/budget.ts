@@ -1,3 +1,4 @@
+import { mayTake, TOO_MANY_INTEGER_KEYS } from './copies.ts'
 import { sizeOf } from './size.ts'
 
 /*
@@ -32,6 +33,7 @@ export class Budget {
   #knownSize: number | undefined
   #reads = 0
   #pending = 0
+  #copiedBytes = 0
 
   constructor (message: unknown) { this.#message = message }
 
@@ -51,6 +53,12 @@ export class Budget {
     if (++this.#pending > MIN_PENDING && this.#pending > this.#size / BYTES_PER_PENDING) {
       this.refusal ??= TOO_MANY_PENDING
     }
+  }
+
+  /** Counts the arrays that copies of objects with integer keys are about to get. */
+  spendCopies (bytes: number): void {
+    this.#copiedBytes += bytes
+    if (!mayTake(this.#copiedBytes, () => this.#size)) this.refusal ??= TOO_MANY_INTEGER_KEYS
   }
 }
 

@@ -3,6 +3,7 @@ import { isObject } from '../../../wire/objects.ts'
 import { isPlainObject } from '../../foreign-value.ts'
 import { replaceFunction } from '../callbacks.ts'
 import { MAX_ISSUES, type Budget } from '../limits/budget.ts'
+import { allIntegerKeyBytes, compactAll } from '../limits/copies.ts'
 import { readsOf } from './reads.ts'
 import type { ZodDefinition, ZodIssue, ZodPayload, ZodRun, ZodSchema } from './zod.ts'
 
@@ -114,7 +115,10 @@ function buildContainerStep (def: ZodDefinition): Step {
   let fields: Fields | undefined
   const finish = (payload: ZodPayload): ZodPayload => {
     if (payload.issues.length > 0) limitIssues(payload)
-    return fields?.mayHaveIntegerKeys === true ? compact(payload) : payload
+    if (fields?.mayHaveIntegerKeys === true && isPlainObject(payload.value)) {
+      compactIntegerKeys(payload.value)
+    }
+    return payload
   }
   return (run, payload, context, meter) => {
     fields ??= readFields(def)
@@ -148,10 +152,15 @@ function runIntersection (
 ): Outcome {
   const { isInIntersection } = meter
   meter.countsReads ||= isInIntersection || meter.isInUnion
+  // It merges the results of its sides at every depth, and so copies them once more.
+  const copiedBytes = isInIntersection ? 0 : allIntegerKeyBytes(payload.value)
+  meter.budget?.spendCopies(copiedBytes)
+  if (meter.budget?.refusal !== undefined) return markSkipped(payload)
   meter.isInIntersection = true
   try {
     const outcome = run(payload, context)
-    return outcome instanceof Promise ? outcome.then(compact) : compact(outcome)
+    if (copiedBytes === 0) return outcome
+    return outcome instanceof Promise ? outcome.then(compactMerged) : compactMerged(outcome)
   } finally {
     meter.isInIntersection = isInIntersection
   }
@@ -225,7 +234,7 @@ function markSkipped (payload: ZodPayload): ZodPayload {
   return payload
 }
 
-function compact (payload: ZodPayload): ZodPayload {
-  if (isPlainObject(payload.value)) compactIntegerKeys(payload.value)
+function compactMerged (payload: ZodPayload): ZodPayload {
+  compactAll(payload.value)
   return payload
 }

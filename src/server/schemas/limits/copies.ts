@@ -1,10 +1,9 @@
+import { compactIntegerKeys } from '../../../wire/integer-keys.ts'
 import { isPlainObject } from '../../foreign-value.ts'
-import { sizeOf } from '../limits/size.ts'
-import type { Result } from '../standard-schema.ts'
 
 /*
- * V8 gives a copy of `{ "1000": 0 }` an array of 12 kB. ArkType makes all its copies in one call of
- * compiled code, so they cannot be compacted in time. Their size is estimated beforehand instead.
+ * V8 gives a copy of `{ "1000": 0 }` an array of 12 kB. ArkType and the intersection of zod make all
+ * their copies in one call, so those are estimated beforehand, and compacted afterwards.
  */
 
 const MIN_BYTES = 64 * 1024 * 1024
@@ -19,18 +18,27 @@ const GROWTH = 1.5
 const MAX_GAP = 1024
 const MAX_SPARSE_SLOTS = 5000
 
-export const TOO_MANY_INTEGER_KEYS: Result = {
-  issues: [{ message: 'has too many objects with integer keys: use arrays, or prefix the keys' }]
-}
+export const TOO_MANY_INTEGER_KEYS =
+  'has too many objects with integer keys: use arrays, or prefix the keys'
 
 /** True if the copies of a value's objects may take this much for their integer keys. */
-export function mayTake (bytes: number, value: unknown): boolean {
-  return bytes <= MIN_BYTES || bytes <= BYTES_PER_BYTE * sizeOf(value)
+export function mayTake (bytes: number, measureValue: () => number): boolean {
+  return bytes <= MIN_BYTES || bytes <= BYTES_PER_BYTE * measureValue()
 }
 
-/** Adds up `integerKeyBytes` for a received value, which may have cycles. */
 export function allIntegerKeyBytes (message: unknown): number {
   let bytes = 0
+  forEachObject(message, (object) => { bytes += integerKeyBytes(object) })
+  return bytes
+}
+
+/** A handler may keep the validated value, and the limits on inputs do not count these arrays. */
+export function compactAll (message: unknown): void {
+  forEachObject(message, compactIntegerKeys)
+}
+
+/** Visits the plain objects of a value, which may have cycles. */
+function forEachObject (message: unknown, visit: (object: object) => void): void {
   let seen: Set<unknown> | undefined
   const queue = [message]
   // The loop also visits the values that it adds.
@@ -42,11 +50,10 @@ export function allIntegerKeyBytes (message: unknown): number {
     if (Array.isArray(value)) {
       for (const item of value) if (typeof item === 'object') queue.push(item)
     } else if (isPlainObject(value)) {
-      bytes += integerKeyBytes(value)
+      visit(value)
       for (const key in value) if (typeof value[key] === 'object') queue.push(value[key])
     }
   }
-  return bytes
 }
 
 /** The size of the array that a copy of an object gets, unless it has enough keys to fill it. */
