@@ -8,8 +8,8 @@ import { exactTest as test } from '../pubsub/frozen-clock.ts'
 /** A frame with this message has 100 bytes. */
 const MESSAGE = 'é'.repeat(49)
 const CHUNK = Buffer.alloc(60_000)
-/** An info that counts as 1 KiB, including 16 bytes for the value. */
-const INFO = 'x'.repeat(1024 - 16)
+/** An info that counts as 1 KiB, including 32 bytes for the value and the string's header. */
+const INFO = 'x'.repeat(1024 - 32)
 const SLOW_PEER = [{ code: 1013, error: { code: 'FST_WEBSOCK_SLOW_PEER' } }]
 
 /** Connects a client that has read nothing of a result. */
