@@ -11,6 +11,8 @@ export interface SlicedReader {
   resumeAfterTurn (): void
   /** A whole turn has passed in which nothing had to wait. */
   caughtUp (): void
+  /** False if its input must never wait. */
+  readonly takesTurns: boolean
 }
 
 /**
@@ -72,7 +74,7 @@ export class TimeSlice implements TurnTask {
     if (!this.#isWatchingTurn) {
       // The time so far may have been spent awaiting I/O.
       this.#spentMs = UNWATCHED_MS
-      if (this.#loop.clock.isManual !== true) this.#watchTurn()
+      if (this.#loop.clock.isManual !== true && this.#reader.takesTurns) this.#watchTurn()
     } else if (this.#spentMs >= SLICE_MS && !this.isUsedUp) {
       this.isUsedUp = this.holdsReading = true
       this.#behindSince ??= this.#measuredAt - this.#spentMs - this.#loop.recentStallMs()
