@@ -10,7 +10,7 @@ import { brief, procedure, start } from '../procedures/server.ts'
 import { exactTest } from '../pubsub/frozen-clock.ts'
 
 /** Each limit is 320,000 bytes. */
-const OPTIONS = { maxMessageBytes: 10_000, maxMailboxBytes: 10_000 }
+const OPTIONS = { maxMessageBytes: 10_000, maxMailboxBytes: 10_000, maxSubscriptions: 150 }
 /** 6 kB of JSON. Once parsed, two of these fit, and three do not. */
 const LARGE = Array.from({ length: 2_000 }, () => [])
 /** Larger than the whole limit once parsed. */

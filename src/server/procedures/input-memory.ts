@@ -1,9 +1,12 @@
+import type { ProcedureKind } from '../../wire/procedure.ts'
 import { estimateSize } from '../connection/estimate-size.ts'
 import { isPlainObject } from '../foreign-value.ts'
 import type { CallsOwner } from './owner.ts'
 
 /** The limit, as a multiple of `maxMessageBytes` or `maxMailboxBytes`, whichever is larger. */
 const LIMIT_FACTOR = 32
+/** Joins get at least this much each, so that low byte limits do not limit their number. */
+const BYTES_PER_JOIN = 2048
 /** Parsed JSON stays below this multiple of its length. Nested integer keys take 49 times. */
 const PARSED_FACTOR = 64
 /**
@@ -30,8 +33,11 @@ export class InputMemory {
   #bytes = 0
   #onRoom: (() => void) | undefined
 
-  constructor ({ limits, route }: CallsOwner) {
-    this.maxBytes = LIMIT_FACTOR * Math.max(limits.maxMessageBytes, limits.maxMailboxBytes)
+  constructor ({ limits, route }: CallsOwner, kind: ProcedureKind) {
+    this.maxBytes = Math.max(
+      LIMIT_FACTOR * Math.max(limits.maxMessageBytes, limits.maxMailboxBytes),
+      kind === 'join' ? BYTES_PER_JOIN * limits.maxSubscriptions : 0
+    )
     this.#hasBatchingCodec = route.hasBatchingCodec
   }
 
