@@ -1,3 +1,6 @@
+/** A binary codec can carry a number of 17 digits in 5 bytes. */
+const MAX_NUMBER_SIZE = 10
+
 /**
  * Returns about the length that a received value has as JSON, whichever codec has carried it.
  * A codec may decode cycles and shared parts, so each object counts once.
@@ -6,7 +9,7 @@ export function sizeOf (message: unknown): number {
   const containers = new Set<object>()
   let size = 0
   const add = (value: unknown): void => {
-    size += typeof value === 'string' ? value.length + 3 : 2
+    size += ownSizeOf(value)
     if (typeof value === 'object' && value !== null) containers.add(value)
   }
   add(message)
@@ -25,4 +28,11 @@ export function sizeOf (message: unknown): number {
     }
   }
   return size
+}
+
+function ownSizeOf (value: unknown): number {
+  if (typeof value === 'string') return value.length + 3
+  if (typeof value !== 'number') return 2
+  // Only its significant digits: `1e20` is short on the wire.
+  return Math.max(2, Math.min(value.toExponential().indexOf('e'), MAX_NUMBER_SIZE))
 }

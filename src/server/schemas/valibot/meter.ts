@@ -1,5 +1,6 @@
 import { compactIntegerKeys } from '../../../wire/integer-keys.ts'
 import { isObject } from '../../../wire/objects.ts'
+import { replaceFunction } from '../callbacks.ts'
 import { MAX_ISSUES, type Budget } from '../limits/budget.ts'
 import type { Result, Validate } from '../standard-schema.ts'
 import { pendingOf, readsOf } from './cost.ts'
@@ -56,7 +57,11 @@ function toResult (dataset: Dataset, budget: Budget | undefined): Result {
   // A fallback may have replaced what was skipped.
   if (budget?.refusal !== undefined) return { issues: [{ message: budget.refusal }] }
   if (dataset.issues === undefined) return dataset
-  return { issues: dataset.issues.filter(({ type }) => type !== SKIPPED) }
+  return { issues: withoutSkipped(dataset.issues) }
+}
+
+function withoutSkipped (issues: readonly Issue[]): Issue[] {
+  return issues.filter(({ type }) => type !== SKIPPED)
 }
 
 /** Wraps a container or a union. */
@@ -77,6 +82,10 @@ export function meter (part: Part): void {
       ? scope.leave(this, run.call(this, dataset, scope))
       : markSkipped(dataset)
   })
+  if (traits.hidesMembers) {
+    replaceFunction(part, 'message', (message: (issue: Issue) => string) => (issue) =>
+      message({ ...issue, issues: issue.issues && withoutSkipped(issue.issues) }))
+  }
   // The target of a `lazy` is an entry already, and a second wrapper would take stack.
   const items = ITEMS.map((key) => part[key]).filter(isPart)
   for (const item of items) if (item.type !== 'lazy') meterEntry(item)

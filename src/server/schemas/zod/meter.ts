@@ -185,15 +185,15 @@ function readFields ({ type, shape, items, catchall }: ZodDefinition): Fields {
 }
 
 /**
- * A union never reports the issues of a member with a wrong literal. So that member need not read
- * the rest of the value, which may be the whole document.
+ * A union never reports the issues of a member with a wrong or missing literal. So that member need
+ * not read the rest of the value, which may be the whole document.
  */
 function failsByTag (
   { value, issues }: ZodPayload, tags: readonly Tag[], context: object
 ): boolean {
   if (!isObject(value)) return false
   for (const [key, { _zod: tag }] of tags) {
-    if (value[key] === undefined || tag.values?.has(value[key]) !== false) continue
+    if (tag.values?.has(value[key]) !== false) continue
     const failed = tag.parse({ value: value[key], issues: [] }, context) as ZodPayload
     for (const issue of failed.issues) issues.push(Object.assign(issue, { path: [key] }))
     return failed.issues.length > 0

@@ -10,6 +10,8 @@ export interface Parser {
     readonly typeName: string
     /** The fields of an object. */
     readonly shape?: () => object
+    /** The declared items of a tuple. */
+    readonly items?: readonly unknown[]
     readonly unknownKeys?: string
     readonly catchall?: Parser
   }
@@ -102,7 +104,9 @@ function readsOf ({ _def: def }: Parser, value: unknown): number {
   if (typeof value === 'string') return readsFor(value) - 1
   if (!isObject(value)) return 0
   switch (def.typeName) {
-    case 'ZodArray': case 'ZodTuple': return Array.isArray(value) ? value.length : 0
+    case 'ZodArray': return Array.isArray(value) ? value.length : 0
+    case 'ZodTuple':
+      return Array.isArray(value) ? Math.max(1, value.length - (def.items?.length ?? 0)) : 0
     case 'ZodMap': case 'ZodSet':
       return value instanceof Map || value instanceof Set ? value.size : 0
     case 'ZodRecord': return Array.isArray(value) ? 0 : Object.keys(value).length
