@@ -143,6 +143,22 @@ void t.test('replies precede a protocol error in the same read', async (t) => {
   t.strictSame((await wireUntilClose(client)).slice(0, -1), REPLIES)
 })
 
+void t.test('the work of one connection does not use up the slice of another', async (t) => {
+  let cheapDone = 0
+  const { app, client, work } = await start(t, (work) => ({
+    handleIn (number) {
+      if (number < COUNT) return work.spend(number)
+      return Promise.resolve().then(() => { cheapDone++ })
+    }
+  }))
+  const other = await connectManually(t, app)
+  // These make the client wait first, so it resumes ahead of the other one in each turn.
+  client.write(Buffer.concat([...BURST.slice(0, 6), ...NUMBERS.map(() => text(`${COUNT}`))]))
+  other.write(Buffer.concat(BURST))
+  await until(() => cheapDone === COUNT)
+  t.ok(work.done.length < COUNT, `it has waited for ${work.done.length} expensive messages`)
+})
+
 void t.test('invalid messages take turns', async (t) => {
   const { client, work } = await start(t, (work) => ({
     handleIn () {},

@@ -82,7 +82,8 @@ export class TimeSlice implements TurnTask {
 
   #watchTurn (): void {
     this.#isWatchingTurn = true
-    this.#loop.atEndOfTurn(this)
+    // Otherwise the work of other connections would count towards that of an async callback.
+    this.#loop.aloneAtEndOfTurn(this)
   }
 
   /** Calls `resume` in the next turn. Only while the slice is used up. It must not throw. */
