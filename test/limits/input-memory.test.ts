@@ -29,6 +29,16 @@ async function startCalls (t: Test, options: WebsockOptions = {}) {
     tidy: procedure.query({
       input, async handler (_input, call) { call.defer(() => wait(call.ref)) }
     }),
+    tidySync: procedure.query({
+      input, handler (_input, call) { call.defer(() => wait(call.ref)) }
+    }),
+    tidyFailed: procedure.query({
+      input,
+      handler (_input, call) {
+        call.defer(() => wait(call.ref))
+        throw Object.assign(new Error('not found'), { statusCode: 404 })
+      }
+    }),
     feed: procedure.stream({ input, async * handler (_input, { ref }) { await wait(ref) } }),
     room: procedure.join({ input, handler () {} }),
     load: procedure.join({ input, concurrent: true, handler: (_input, { ref }) => wait(ref) })
@@ -62,7 +72,7 @@ const READ = { $call: 'read' }
 const FEED = { $call: 'feed', kind: 'stream' }
 const ROOM = { $call: 'room', kind: 'join' }
 
-for (const $call of ['read', 'write', 'tidy']) {
+for (const $call of ['read', 'write', 'tidy', 'tidySync']) {
   void t.test(`calls of \`${$call}\` above the limit wait in order, and none fails`, async (t) => {
     const { sendEach, started, finish, outcomes } = await startCalls(t)
     await sendEach('abcde', { $call })
@@ -73,6 +83,14 @@ for (const $call of ['read', 'write', 'tidy']) {
     t.strictSame(outcomes().sort(), ['a ok', 'b ok', 'c ok', 'd ok', 'e ok'])
   })
 }
+
+void t.test('a call that throws synchronously counts until its cleanups finish', async (t) => {
+  const { sendEach, finish, outcomes } = await startCalls(t)
+  await sendEach('abcd', { $call: 'tidyFailed' })
+  t.strictSame(outcomes(), ['a 404', 'b 404', 'c 404'])
+  await finish('a')
+  t.strictSame(outcomes().at(-1), 'd 404')
+})
 
 void t.test('calls that wait for a slot count, until they are cancelled', async (t) => {
   const { send, sendEach, outcomes } = await startCalls(t, { maxConcurrentCalls: 1 })
