@@ -64,6 +64,9 @@ export class ManualClient extends RawClient {
     await turns()
   }
 
+  /** Closes the server's socket, as a reset does. */
+  reset (): void { this.#server.destroy() }
+
   stopReading (): void { this.#server.allowWrites(0) }
 
   /** Reads this many writes of the server, which have at most 64 KiB each. */

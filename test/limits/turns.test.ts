@@ -159,6 +159,32 @@ void t.test('the work of one connection does not use up the slice of another', a
   t.ok(work.done.length < COUNT, `it has waited for ${work.done.length} expensive messages`)
 })
 
+void t.test('a question after a reset does not cost the later messages', async (t) => {
+  const { client, logs, work } = await start(t, (work) => ({
+    async handleIn (number, _state, ws) {
+      work.spend(number)
+      if (number === COUNT / 2) await ws.ask({})
+    }
+  }))
+  client.write(Buffer.concat(BURST))
+  client.reset()
+  await until(() => logs.some(({ msg }) => msg === 'websocket closed'))
+  t.strictSame(work.done, NUMBERS)
+  t.strictSame(logs.filter(({ level }) => level >= 40), [])
+})
+
+void t.test('a rate limit that waits drops no call of a read after a reset', async (t) => {
+  const { client, logs, work } = await start(t, (work) => {
+    const handler = (number: number): void => work.spend(number)
+    const run = createProcedure().mutation({ input: { type: 'number' }, handler })
+    return { handleIn () {}, procedures: { run } }
+  }, { rateLimit: { messages: 10, intervalMs: 60_000, over: 'wait' } })
+  client.write(Buffer.concat(CALLS))
+  client.reset()
+  await until(() => logs.some(({ msg }) => msg === 'websocket closed'))
+  t.strictSame(work.done, NUMBERS)
+})
+
 void t.test('invalid messages take turns', async (t) => {
   const { client, work } = await start(t, (work) => ({
     handleIn () {},

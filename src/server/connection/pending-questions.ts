@@ -53,9 +53,10 @@ export class PendingQuestions {
    * from another node.
    */
   async ask (question: unknown, limits: AskLimits, remoteRef?: string): Promise<unknown> {
-    const { ending, limits: { maxTasks }, mailbox, route } = this.#connection
+    const { ending, limits: { maxTasks }, mailbox, route, transport } = this.#connection
     if (ending) this.end()
-    if (this.#hasEnded) throw this.#closedError
+    // After a reset, `ending` stays false until the messages that wait for their turn are handled.
+    if (this.#hasEnded || !transport.queue.open) throw this.#getClosedError()
     const ref = remoteRef ?? this.#questions.createRef(this.#prefix)
     const message = putRef(question, ref)
     const frame = route.questions.encode(message, ref)
@@ -97,9 +98,13 @@ export class PendingQuestions {
 
   /** Rejects all pending and future requests, because the connection is closing. */
   end (): void {
-    const error = (this.#closedError ??= new FST_WEBSOCK_NO_ANSWER('its connection has ended'))
+    const error = this.#getClosedError()
     this.#hasEnded = true
     this.#questions.end(() => { throw error })
+  }
+
+  #getClosedError (): Error {
+    return (this.#closedError ??= new FST_WEBSOCK_NO_ANSWER('its connection has ended'))
   }
 
   /** Accepts requests again after `end`, because a shutdown is handling another message. */
