@@ -2,6 +2,7 @@
 // A round runs on a frozen clock. FUZZ_SEED repeats its choices, and FUZZ_RUNS sets the rounds.
 import type { Test } from 'tap'
 import { replace } from '../client/simulation.ts'
+import { takeRandomTurns } from '../helpers/one-turn.ts'
 import { FUZZ_SEED, pick, randomFrom, runs, type Random } from '../helpers/random.ts'
 import { CAMPAIGN } from '../helpers/scale.ts'
 import { turns } from '../helpers/until.ts'
@@ -47,6 +48,7 @@ const RULES: Record<string, Rule> = {
 for (let round = 0; round < ROUNDS; round++) {
   const seed = FUZZ_SEED + round
   test(`FUZZ_SEED=${seed} FUZZ_RUNS=1`, async (t, clock) => {
+    if (seed % 2 === 0) takeRandomTurns(t, randomFrom(seed))
     const devices = await play(t, clock, randomFrom(seed))
 
     for (const [name, isKept] of Object.entries(RULES)) {
