@@ -118,4 +118,5 @@ export class PendingQuestions {
 
 const MAILBOX_FULL_HINT =
   '. The response cannot be read because the mailbox is full. Call ws.ask in a ws.run task, and ' +
-  'set `maxTasks` to at least the number of concurrent requests from the client'
+  'set `maxTasks` to at least the number of concurrent requests from the client. If ' +
+  'concurrent calls with large inputs ask, raise `maxMailboxBytes`'
