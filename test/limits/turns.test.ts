@@ -175,7 +175,7 @@ void t.test('a question after a reset does not cost the later messages', async (
 
 void t.test('a rate limit that waits drops no call of a read after a reset', async (t) => {
   const { client, logs, work } = await start(t, (work) => {
-    const handler = (number: number): void => work.spend(number)
+    const handler = (number: unknown): void => work.spend(number)
     const run = createProcedure().mutation({ input: { type: 'number' }, handler })
     return { handleIn () {}, procedures: { run } }
   }, { rateLimit: { messages: 10, intervalMs: 60_000, over: 'wait' } })
