@@ -143,6 +143,48 @@ void t.test('replies precede a protocol error in the same read', async (t) => {
   t.strictSame((await wireUntilClose(client)).slice(0, -1), REPLIES)
 })
 
+void t.test('the work of one connection does not use up the slice of another', async (t) => {
+  let cheapDone = 0
+  const { app, client, work } = await start(t, (work) => ({
+    handleIn (number) {
+      if (number < COUNT) return work.spend(number)
+      return Promise.resolve().then(() => { cheapDone++ })
+    }
+  }))
+  const other = await connectManually(t, app)
+  // These make the client wait first, so it resumes ahead of the other one in each turn.
+  client.write(Buffer.concat([...BURST.slice(0, 6), ...NUMBERS.map(() => text(`${COUNT}`))]))
+  other.write(Buffer.concat(BURST))
+  await until(() => cheapDone === COUNT)
+  t.ok(work.done.length < COUNT, `it has waited for ${work.done.length} expensive messages`)
+})
+
+void t.test('a question after a reset does not cost the later messages', async (t) => {
+  const { client, logs, work } = await start(t, (work) => ({
+    async handleIn (number, _state, ws) {
+      work.spend(number)
+      if (number === COUNT / 2) await ws.ask({})
+    }
+  }))
+  client.write(Buffer.concat(BURST))
+  client.reset()
+  await until(() => logs.some(({ msg }) => msg === 'websocket closed'))
+  t.strictSame(work.done, NUMBERS)
+  t.strictSame(logs.filter(({ level }) => level >= 40), [])
+})
+
+void t.test('a rate limit that waits drops no call of a read after a reset', async (t) => {
+  const { client, logs, work } = await start(t, (work) => {
+    const handler = (number: unknown): void => work.spend(number)
+    const run = createProcedure().mutation({ input: { type: 'number' }, handler })
+    return { handleIn () {}, procedures: { run } }
+  }, { rateLimit: { messages: 10, intervalMs: 60_000, over: 'wait' } })
+  client.write(Buffer.concat(CALLS))
+  client.reset()
+  await until(() => logs.some(({ msg }) => msg === 'websocket closed'))
+  t.strictSame(work.done, NUMBERS)
+})
+
 void t.test('invalid messages take turns', async (t) => {
   const { client, work } = await start(t, (work) => ({
     handleIn () {},
