@@ -270,3 +270,20 @@ void t.test('`uniqueItems` compares the dates and bytes of a codec by content', 
   t.equal((await ask(0, different)).result, 'valid')
   for (const item of different) t.equal((await ask(0, [...different, item])).error.statusCode, 400)
 })
+
+void t.test('an Ajv that coerces checks the format of keys', async (t) => {
+  const setCompiler = (app: FastifyInstance): void => {
+    const ajv = new Ajv({ coerceTypes: true, formats: { lower: /^[a-z]+$/ } })
+    app.setValidatorCompiler(({ schema }) => ajv.compile(schema as object))
+  }
+  const lower = { type: 'string', format: 'lower' }
+  const ask = await serve(t, { setCompiler }, [
+    { type: 'object', patternProperties: { '^a': lower } },
+    { type: 'object', propertyNames: lower }
+  ])
+
+  for (const index of [0, 1]) {
+    t.equal((await ask(index, { ab: 'ab' })).result, 'valid')
+    t.match((await ask(index, { aB: 'aB' })).error, { message: /must match format "lower"/ })
+  }
+})

@@ -56,10 +56,13 @@ export class AppKeywords {
   #delegate (keyword: string): void {
     this.#ajv.addKeyword({
       keyword,
-      // The app's keyword may replace the value, as `transform` of ajv-keywords does.
-      modifying: true,
-      compile: (_value: unknown, parent: SchemaObject, { schemaEnv }: CompileContext) =>
-        schemaEnv.root.meta === true ? () => true : this.#compile(keyword, parent)
+      compile: (_value: unknown, parent: SchemaObject, context: CompileContext) => {
+        // The app's keyword may replace a value, as `transform` of ajv-keywords does. For a key,
+        // Ajv would generate an assignment to a constant.
+        const definition = this.#ajv.getKeyword(keyword) as { modifying?: boolean }
+        definition.modifying = context.propertyName === undefined
+        return context.schemaEnv.root.meta === true ? () => true : this.#compile(keyword, parent)
+      }
     })
     this.#delegated.add(keyword)
   }
@@ -95,4 +98,6 @@ function hasType (data: unknown, type: unknown): boolean {
 interface CompileContext {
   /** `meta` is true while Ajv compiles the meta-schema, for which it ignores formats. */
   readonly schemaEnv: { readonly root: { readonly meta?: boolean } }
+  /** Set inside `propertyNames`. */
+  readonly propertyName?: unknown
 }
