@@ -1,3 +1,4 @@
+import { isObject } from '../../../wire/objects.ts'
 import { MAX_ISSUES } from '../limits/budget.ts'
 import type { Validate } from '../standard-schema.ts'
 
@@ -100,17 +101,21 @@ function repairMemos (traversal: Traversal): void {
       if (isValidating && ++steps === STEPS_PER_REPAIR) {
         steps = 0
         const maps = [this.res, this.allowRes].flatMap((memo) => Object.values(memo?.seen ?? {}))
-        for (const map of maps) map.delete = clearValue
+        maps.forEach(separatePrimitives)
       }
       return countErrors.call(this)
     }
   })
 }
 
-/** ArkType takes a key without a value for a missing one. */
-function clearValue (this: Map<unknown, unknown>, key: unknown): boolean {
-  this.set(key, undefined)
-  return true
+/** Primitives get a `Map` that stays small, because each is deleted again. */
+function separatePrimitives (memo: Map<unknown, unknown>): void {
+  if (Object.hasOwn(memo, 'set')) return
+  const primitives = new Map<unknown, unknown>()
+  const mapOf = (key: unknown): Map<unknown, unknown> => isObject(key) ? memo : primitives
+  memo.get = (key) => Map.prototype.get.call(mapOf(key), key)
+  memo.set = (key, value) => Map.prototype.set.call(mapOf(key), key, value)
+  memo.delete = (key) => Map.prototype.delete.call(mapOf(key), key)
 }
 
 /** Returns the prototype that defines a method. */

@@ -1,3 +1,5 @@
+import { getOrAdd } from '../../maps.ts'
+
 /**
  * Finds equal items in linear time, by giving equal values the same number. It remembers the number
  * of each object, so `uniqueItems` at every level of a tree still reads each value once.
@@ -21,17 +23,17 @@ export class DuplicateFinder {
   }
 
   #idOf (value: unknown): number {
-    let id = this.#idsByValue.get(value)
-    if (id !== undefined) return id
-    if (typeof value === 'object' && value !== null) {
-      const content = this.#describe(value)
-      id = this.#idsByContent.get(content) ?? this.#nextId++
-      this.#idsByContent.set(content, id)
-    } else {
-      id = this.#nextId++
+    // V8 hashes numbers without a seed, so a client could choose many that collide in a `Map`.
+    if (typeof value === 'number' || typeof value === 'bigint') {
+      return this.#idOfContent(`${typeof value} ${value}`)
     }
-    this.#idsByValue.set(value, id)
-    return id
+    return getOrAdd(this.#idsByValue, value, () => typeof value === 'object' && value !== null
+      ? this.#idOfContent(this.#describe(value))
+      : this.#nextId++)
+  }
+
+  #idOfContent (content: string): number {
+    return getOrAdd(this.#idsByContent, content, () => this.#nextId++)
   }
 
   /** Equal objects have the same description, whatever the order of their fields. */
