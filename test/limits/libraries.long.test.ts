@@ -13,6 +13,8 @@ const VALID = 'saved'
 const FIRST_ISSUES = '50 issues'
 const TOO_COMPLEX = 'input needs too many attempts to match its schema'
 const TOO_MANY_PENDING = 'input has too many values for an async schema'
+const TOO_MANY_INTEGER_KEYS = 'input has too many objects with integer keys'
+const MERGES = { 'merged integer keys': TOO_MANY_INTEGER_KEYS, 'repeated merges': TOO_COMPLEX }
 
 const common = (untagged: string): Record<string, string> => ({
   rows: VALID,
@@ -35,12 +37,14 @@ const common = (untagged: string): Record<string, string> => ({
 const OUTCOMES = {
   valibot: {
     ...common(TOO_COMPLEX),
+    ...MERGES,
     'dense JSON': VALID,
     'a custom message': FIRST_ISSUES,
     checkItems: FIRST_ISSUES,
     'a getter': FIRST_ISSUES,
     'async checks': TOO_MANY_PENDING,
     'async rows': TOO_MANY_PENDING,
+    'wide async rows': TOO_MANY_PENDING,
     'async records': VALID
   },
   arktype: {
@@ -48,9 +52,9 @@ const OUTCOMES = {
     'dense JSON': VALID,
     'failing morphs': FIRST_ISSUES,
     'returned errors': FIRST_ISSUES,
-    'copied integer keys': 'input has too many objects with integer keys'
+    'copied integer keys': TOO_MANY_INTEGER_KEYS
   },
-  zod3: common(TOO_COMPLEX)
+  zod3: { ...common(TOO_COMPLEX), ...MERGES }
 }
 
 for (const [library, outcomes] of Object.entries(OUTCOMES)) {

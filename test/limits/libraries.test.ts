@@ -132,3 +132,35 @@ void t.test('the global config of valibot applies, also if it is set later', asy
   const { error } = await peer.ask('save', { x: 1, y: 1 })
   t.strictSame(error.issues, [{ path: ['x'], message: 'in de' }])
 })
+
+void t.test('a getter of v.lazy with a default parameter sees each value', async (t) => {
+  const [note, payment] = [v.looseObject({}), v.object({ amount: v.number() })]
+  const item = v.lazy(({ kind }: any = {}) => kind === 'note' ? note : payment)
+  const { peer } = await start(t, { save: echo(v.array(item)) })
+
+  const { error } = await peer.ask('save', [{ kind: 'note' }, { kind: 'payment', amount: 'all' }])
+  t.match(error, { statusCode: 400, issues: [{ path: ['1', 'amount'] }] })
+})
+
+const NO_CACHE = !('cache' in v) && 'this valibot has no v.cache'
+
+void t.test('v.cache forgets a message above its budget', { skip: NO_CACHE }, async (t) => {
+  const id = v.cache(v.optional(v.union([v.string(), v.number()])))
+  const { peer } =
+    await start(t, { save: echo(v.objectAsync({ rows: v.arrayAsync(v.number()), id })) })
+
+  const { error } = await peer.ask('save', { rows: Array(50_000).fill(1), id: 'a' })
+  t.match(error, { message: /too many values for an async schema/ })
+  const valid = { rows: [], id: 'a' }
+  t.strictSame((await peer.ask('save', valid)).result, { value: valid })
+})
+
+void t.test('an intersection at each level of a large tree stays within the budget', async (t) => {
+  const children = v.array(v.lazy((): v.GenericSchema => node))
+  const node = v.intersect([v.object({ id: v.number() }), v.object({ children })])
+  const { peer } = await start(t, { save: echo(node) })
+  let tree: object = { id: 1, children: Array(20_000).fill({ id: 1, children: [] }) }
+  for (let level = 0; level < 100; level++) tree = { id: 1, children: [tree] }
+
+  t.equal((await peer.ask('save', tree)).error, undefined)
+})

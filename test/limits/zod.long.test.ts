@@ -5,6 +5,7 @@ import { startServerProcess } from '../helpers/server-process.ts'
 const SIZE = 1_000_000
 const VALID = /^valid$/
 const TOO_COMPLEX = /needs too many attempts to match its schema: send less nesting/
+const TOO_MANY_PENDING = /too many values for an async schema/
 
 function fill (item: unknown): unknown[] {
   return Array(Math.floor(SIZE / (JSON.stringify(item).length + 1))).fill(item)
@@ -21,6 +22,8 @@ const reply = nest(30, parentWith({ text: 'Yes' }), { text: 'No', children: [] }
 const emptyRowsById = Object.fromEntries(Array.from({ length: 80_000 }, (_, id) => [`r${id}`, {}]))
 const emptyReplies = nest(100, parentWith({ text: '' }), { text: '', children: fill({}) })
 const fullTree = nest(15, (child) => ({ left: child, right: child }), {})
+const cellChain = nest(20, (next) => ({ next }), { rows: Array(5000).fill({ 1000: 0 }) })
+const team = { name: 'A name as long as the other fields of a real row', rows: [{}, {}, {}] }
 
 type Case = [title: string, schema: string, value: unknown, expected: RegExp]
 
@@ -31,6 +34,7 @@ const CASES: Case[] = [
   ['a JSON value', 'json', fill({ id: 1, tags: ['a', null], at: { x: 1 } }), VALID],
   ['cells with integer keys', 'cells', fill({ 1000: 0 }), VALID],
   ['cells in an intersection', 'mergedCells', { rows: fill({ 1000: 0 }) }, /integer keys: use/],
+  ['cells that each level merges', 'mergedChain', cellChain, TOO_COMPLEX],
   ['empty rows', 'rows', fill({}), /0\/name0 Invalid input/],
   ['empty rows in a union of one', 'onlyRows', fill({}), /0\/name0 Invalid input/],
   ['empty rows by id', 'rowsById', emptyRowsById, /r0\/name0 Invalid input/],
@@ -43,7 +47,10 @@ const CASES: Case[] = [
 
 const ASYNC_CASES: Case[] = [
   ['users', 'users', fill({ name: 'A name as long as the other fields of a real row' }), VALID],
-  ['too many users', 'users', fill({ name: '' }), /too many values for an async schema/],
+  ['too many users', 'users', fill({ name: '' }), TOO_MANY_PENDING],
+  ['issues in pending rows', 'teams', fill(team), TOO_MANY_PENDING],
+  ['issues after an await', 'lateTeams', Array(19_000).fill(team.rows), TOO_MANY_PENDING],
+  ['issues in pending unions', 'usersOrTeams', fill(team), TOO_MANY_PENDING],
   ['empty rows after a pending one', 'usersById', { first: 'a', ...emptyRowsById }, /r0 Invalid/]
 ]
 

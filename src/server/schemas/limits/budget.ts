@@ -1,4 +1,5 @@
-import { mayTake, TOO_MANY_INTEGER_KEYS } from './copies.ts'
+import { isPlainObject } from '../../foreign-value.ts'
+import { compactMerged, integerKeyBytes, mayTake, TOO_MANY_INTEGER_KEYS } from './copies.ts'
 import { sizeOf } from './size.ts'
 
 /*
@@ -34,6 +35,7 @@ export class Budget {
   #reads = 0
   #pending = 0
   #copiedBytes = 0
+  #merged: Set<object> | undefined
 
   constructor (message: unknown) { this.#message = message }
 
@@ -48,17 +50,29 @@ export class Budget {
     }
   }
 
-  /** Counts a field or an item whose validation has returned a promise. */
-  spendPending (): void {
-    if (++this.#pending > MIN_PENDING && this.#pending > this.#size / BYTES_PER_PENDING) {
+  /** Counts fields and items whose validation has returned a promise, and the issues they hold. */
+  spendPending (count = 1): void {
+    this.#pending += count
+    if (this.#pending > MIN_PENDING && this.#pending > this.#size / BYTES_PER_PENDING) {
       this.refusal ??= TOO_MANY_PENDING
     }
   }
 
-  /** Counts the arrays that copies of objects with integer keys are about to get. */
-  spendCopies (bytes: number): void {
-    this.#copiedBytes += bytes
+  /** Counts a value that a side of an intersection parses, because the merge may copy it again. */
+  spendCopy (value: unknown): void {
+    if (!isPlainObject(value)) return
+    this.#copiedBytes += integerKeyBytes(value)
     if (!mayTake(this.#copiedBytes, () => this.#size)) this.refusal ??= TOO_MANY_INTEGER_KEYS
+  }
+
+  /**
+   * Counts and compacts the result of an intersection.
+   *
+   * @param isNested True inside another, which may merge all of it again.
+   */
+  spendMerge (output: unknown, isNested: boolean): void {
+    if (!isNested && this.#copiedBytes === 0) return
+    this.spendReads(compactMerged(output, this.#merged ??= new Set()))
   }
 }
 

@@ -2,8 +2,8 @@ import { compactIntegerKeys } from '../../../wire/integer-keys.ts'
 import { isPlainObject } from '../../foreign-value.ts'
 
 /*
- * V8 gives a copy of `{ "1000": 0 }` an array of 12 kB. ArkType and the intersection of zod make all
- * their copies in one call, so those are estimated beforehand, and compacted afterwards.
+ * V8 gives a copy of `{ "1000": 0 }` an array of 12 kB. ArkType and an intersection make all their
+ * copies in one call, so those are estimated beforehand, and compacted afterwards.
  */
 
 const MIN_BYTES = 64 * 1024 * 1024
@@ -17,6 +17,10 @@ const BYTES_PER_SLOT = 8
 const GROWTH = 1.5
 const MAX_GAP = 1024
 const MAX_SPARSE_SLOTS = 5000
+
+// What a merge copies for the cost of one read.
+const VALUES_PER_READ = 8
+const BYTES_PER_READ = 1000
 
 export const TOO_MANY_INTEGER_KEYS =
   'has too many objects with integer keys: use arrays, or prefix the keys'
@@ -35,6 +39,24 @@ export function allIntegerKeyBytes (message: unknown): number {
 /** A handler may keep the validated value, and the limits on inputs do not count these arrays. */
 export function compactAll (message: unknown): void {
   forEachObject(message, compactIntegerKeys)
+}
+
+/** Compacts the parts of a result that no earlier merge has returned, and returns their reads. */
+export function compactMerged (output: unknown, known: Set<object>): number {
+  let reads = 0
+  const queue = [output]
+  // The loop also visits the values that it adds.
+  for (const part of queue) {
+    if (!(Array.isArray(part) || isPlainObject(part)) || known.has(part)) continue
+    known.add(part)
+    const values: unknown[] = Object.values(part)
+    for (const value of values) if (typeof value === 'object') queue.push(value)
+    reads += 1 + values.length / VALUES_PER_READ
+    if (Array.isArray(part)) continue
+    reads += integerKeyBytes(part) / BYTES_PER_READ
+    compactIntegerKeys(part)
+  }
+  return reads
 }
 
 /** Visits the plain objects of a value, which may have cycles. */

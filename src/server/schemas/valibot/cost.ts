@@ -4,6 +4,8 @@ import type { Dataset, Part } from './parts.ts'
 
 /** These list all keys of a value, even if they stop at the first. */
 const LISTING = new Set(['record', 'loose_object', 'strict_object', 'object_with_rest'])
+/** An async object also creates a promise for each of its other fields, even for a missing one. */
+const FIELDS_PER_PENDING = 8
 
 /** The reads of a container that has run, without those of the containers inside it. */
 export function readsOf (part: Part, input: unknown, { value: output, issues }: Dataset): number {
@@ -31,12 +33,14 @@ function sumReads (values: Iterable<unknown>): number {
   return reads
 }
 
-/** The number of items and async fields that an async container starts together. */
+/** The pending steps for the items and fields that an async container starts together. */
 export function pendingOf ({ type, entries }: Part, input: unknown): number {
   if (!isObject(input)) return 0
   if (input instanceof Map || input instanceof Set) return input.size
   if (entries === undefined) return Array.isArray(input) ? input.length : Object.keys(input).length
-  const fields = Object.values(entries).filter((field) => field.async).length
+  const declared = Object.values(entries)
+  const awaited = declared.filter((field) => field.async).length
+  const fields = awaited + Math.floor((declared.length - awaited) / FIELDS_PER_PENDING)
   if (type !== 'object_with_rest') return fields
   return fields + Object.keys(input).filter((key) => !Object.hasOwn(entries, key)).length
 }

@@ -1,5 +1,6 @@
 import { compactIntegerKeys } from '../../../wire/integer-keys.ts'
 import { isObject } from '../../../wire/objects.ts'
+import { replaceFunction } from '../callbacks.ts'
 import { MAX_ISSUES, type Budget } from '../limits/budget.ts'
 import type { Result, Validate } from '../standard-schema.ts'
 import { pendingOf, readsOf } from './cost.ts'
@@ -25,6 +26,7 @@ const SKIPPED = 'websock_skipped'
 /** What a scope needs to know of its schema. */
 interface Traits {
   readonly isFork: boolean
+  readonly isIntersection: boolean
   /** A union reports no issues of a member with a wrong type, unless that is its only member. */
   readonly hidesMembers: boolean
   /** An async container starts all its children before it looks at the first result. */
@@ -66,6 +68,7 @@ export function meter (part: Part): void {
   const isFork = FORK.test(type)
   const traits: Traits = {
     isFork,
+    isIntersection: type === 'intersect',
     hidesMembers: type === 'union' && options.length > 1,
     holdsResults: part.async && !isFork,
     hasIntegerKeys: OPEN.test(type) || /^\d/.test(Object.keys(entries)[0] ?? '')
@@ -90,6 +93,21 @@ export function meterEntry (part: Part): void {
   })
 }
 
+/** What `v.cache` stores for a message above its budget would reject the next valid message. */
+export function meterCache (part: Part): void {
+  const { cache } = part
+  if (cache === undefined) return
+  replaceFunction<Run>(part, '~run', (run) => function (dataset, config) {
+    const scope = scopeOf(config)
+    const finish = (result: Dataset): Dataset => {
+      if (scope?.budget?.refusal !== undefined) cache.clear()
+      return result
+    }
+    const result = run.call(this, dataset, scope ?? config)
+    return result instanceof Promise ? result.then(finish) : finish(result)
+  })
+}
+
 function isMetered (part: Part): boolean {
   // A pipe has the type of its first schema.
   return !('pipe' in part) && (CONTAINER.test(part.type) || FORK.test(part.type))
@@ -106,7 +124,8 @@ function wrapRun (part: Part, wrap: (run: Run) => Run): void {
 function enter (part: Part, traits: Traits, dataset: Dataset, config: Config): Scope | undefined {
   const parent = scopeOf(config)
   if (parent === undefined) return undefined
-  if (traits.holdsResults) spendPending(parent.budget, pendingOf(part, dataset.value))
+  if (traits.holdsResults) parent.budget?.spendPending(pendingOf(part, dataset.value))
+  if (parent.isMerged && !traits.isFork) parent.budget?.spendCopy(dataset.value)
   return new Scope(parent, parent.budget, parent, traits, dataset)
 }
 
@@ -128,7 +147,11 @@ function restore (copy: Config): Scope {
 }
 
 const ROOT: Traits = {
-  isFork: false, hidesMembers: false, holdsResults: false, hasIntegerKeys: false
+  isFork: false,
+  isIntersection: false,
+  hidesMembers: false,
+  holdsResults: false,
+  hasIntegerKeys: false
 }
 
 /** One run of a container or a union. It has no private members, which a copy would lack. */
@@ -140,6 +163,8 @@ class Scope implements Config {
   readonly alwaysAborts: boolean
   /** True inside a union that hides its members. */
   readonly isHidden: boolean
+  /** True inside an intersection. */
+  readonly isMerged: boolean
   /** The number of forks around it, including itself. */
   readonly forks: number
   readonly input: unknown
@@ -156,6 +181,7 @@ class Scope implements Config {
     this.abortPipeEarly = config.abortPipeEarly
     this.alwaysAborts = parent?.alwaysAborts ?? config.abortEarly === true
     this.isHidden = traits.hidesMembers || parent?.isHidden === true
+    this.isMerged = traits.isIntersection || parent?.isMerged === true
     this.forks = (parent?.forks ?? 0) + (traits.isFork ? 1 : 0)
     this.input = dataset.value
   }
@@ -184,6 +210,11 @@ class Scope implements Config {
       if (traits.hasIntegerKeys) compactIntegerKeys(value)
       if (this.forks > 1 && !traits.isFork) budget?.spendReads(readsOf(part, input, this.dataset))
     }
+    if (traits.isIntersection && budget !== undefined) {
+      budget.spendMerge(value, this.parent?.isMerged === true)
+      // Or each intersection above would still merge it.
+      if (budget.refusal !== undefined) markSkipped(result)
+    }
     if (result.issues !== undefined) this.trimIssues(part, result, result.issues)
     return result
   }
@@ -200,7 +231,7 @@ class Scope implements Config {
       if (issues.length > MAX_ISSUES) issues.length = MAX_ISSUES
       markSkipped(result)
     }
-    if (this.parent?.traits.holdsResults === true) spendPending(this.budget, issues.length)
+    if (this.parent?.traits.holdsResults === true) this.budget?.spendPending(issues.length)
   }
 }
 
@@ -210,8 +241,4 @@ function markSkipped (dataset: Dataset): Dataset {
   dataset.issues ??= []
   dataset.issues.push({ kind: 'schema', type: SKIPPED, message: 'was not validated' })
   return dataset
-}
-
-function spendPending (budget: Budget | undefined, count: number): void {
-  for (let spent = 0; spent < count; spent++) budget?.spendPending()
 }

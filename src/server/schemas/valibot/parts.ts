@@ -9,6 +9,8 @@ export interface Part {
   readonly entries?: Readonly<Record<string, Part>>
   /** The members of a union. */
   readonly options?: readonly unknown[]
+  /** The store of `v.cache`. */
+  readonly cache?: { clear (): void }
   readonly '~run': Run
 }
 

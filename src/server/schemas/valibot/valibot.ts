@@ -2,7 +2,7 @@ import { isAsyncFunction } from '../../foreign-value.ts'
 import { guardCallback, replaceFunction, runParse } from '../callbacks.ts'
 import { Budget } from '../limits/budget.ts'
 import type { Source, StandardSchema, Validate } from '../standard-schema.ts'
-import { meter, meterEntry, validateMetered } from './meter.ts'
+import { meter, meterCache, meterEntry, validateMetered } from './meter.ts'
 import { isPart, type Part } from './parts.ts'
 
 const UNAWAITED = 'valibot does not await an async function or schema inside a synchronous one: ' +
@@ -10,6 +10,9 @@ const UNAWAITED = 'valibot does not await an async function or schema inside a s
 
 /** The properties that hold a function of the app. */
 const CALLBACKS = ['requirement', 'operation', 'check']
+
+/** `length` is also 0 for a function with a default or a rest parameter, or with `arguments`. */
+const IGNORES_VALUE = /^(async\s*)?\(\)\s*=>/
 
 const guarded = new WeakSet<object>()
 
@@ -51,6 +54,7 @@ function guard (root: unknown): void {
     if (part.type === 'lazy') guardTargets(part)
     if (part.entries !== undefined) guardGetters(part.entries)
     meter(part)
+    meterCache(part)
     for (const child of children) parts.add(child)
   }
   for (const part of parts) guarded.add(part)
@@ -70,7 +74,7 @@ function guardSynchronous (part: Part, children: readonly Part[]): void {
  */
 function guardTargets (lazy: Part): void {
   replaceFunction<(value: unknown) => unknown>(lazy, 'getter', (getter) => {
-    const isFixed = getter.length === 0
+    const isFixed = IGNORES_VALUE.test(String(getter))
     const guarding = (value: unknown): unknown => {
       const known = targets?.get(lazy)
       if (known !== undefined) return known

@@ -3,7 +3,6 @@ import { isObject } from '../../../wire/objects.ts'
 import { isPlainObject } from '../../foreign-value.ts'
 import { replaceFunction } from '../callbacks.ts'
 import { MAX_ISSUES, type Budget } from '../limits/budget.ts'
-import { allIntegerKeyBytes, compactAll } from '../limits/copies.ts'
 import { readsOf } from './reads.ts'
 import type { ZodDefinition, ZodIssue, ZodPayload, ZodRun, ZodSchema } from './zod.ts'
 
@@ -21,6 +20,7 @@ export const SKIPPED = 'has more issues'
 const CONTAINERS = new Set(['array', 'map', 'object', 'record', 'set', 'tuple'])
 /** The issue of a union holds those of all its members, which only an `error` function reads. */
 const MAX_DETAILED_UNIONS = 1000
+const ISSUES_PER_PENDING = 8
 
 /** A running collection. */
 interface Items {
@@ -38,9 +38,13 @@ export class Meter {
   items: Items | undefined
   isInUnion = false
   isInIntersection = false
+  /** After an `await`, any container may belong to an intersection that has returned a promise. */
+  hasAsyncIntersection = false
   /** Only a union or an intersection inside another can multiply the work. */
   countsReads = false
   failedUnions = 0
+  /** What the innermost union holds of its failed members, in pending steps. */
+  failedMembers = 0
 
   /** @param budget Undefined for a value of the app. */
   constructor (readonly budget: Budget | undefined) {}
@@ -81,10 +85,17 @@ export function meterSchema (schema: ZodSchema, isItem: boolean): void {
     try {
       const outcome = step?.(run, payload, context, meter) ?? run(payload, context)
       if (outcome instanceof Promise) {
-        if (isContainer || items !== undefined) meter.budget?.spendPending()
+        // No collection sees these issues until the promise settles.
+        if (isContainer) meter.budget?.spendPending(1 + pendingFor(payload))
+        else if (items !== undefined) meter.budget?.spendPending()
       } else if (items !== undefined && typeof value === 'object') {
         // zod discards some issues of keys and of missing values, but none of an object.
         items.issueCount += outcome.issues.length
+      } else if (meter.isInUnion) {
+        meter.failedMembers += pendingFor(outcome)
+      } else if (container === undefined) {
+        // After an `await`, no collection is running that could stop at these issues.
+        meter.budget?.spendPending(pendingFor(outcome))
       }
       return outcome
     } finally {
@@ -92,6 +103,11 @@ export function meterSchema (schema: ZodSchema, isItem: boolean): void {
       meter.items = items
     }
   })
+}
+
+/** The pending steps that take as much memory as the issues, without those of countless keys. */
+function pendingFor ({ issues }: ZodPayload): number {
+  return Math.min(issues.length, MAX_ISSUES) / ISSUES_PER_PENDING
 }
 
 /** True if the value, and not the schema, decides how many parts can fail. */
@@ -124,6 +140,8 @@ function buildContainerStep (def: ZodDefinition): Step {
     fields ??= readFields(def)
     if (meter.isInUnion && failsByTag(payload, fields.tags, context)) return payload
     if (meter.countsReads) meter.budget?.spendReads(readsOf(def, payload.value))
+    if (meter.isInIntersection || meter.hasAsyncIntersection) meter.budget?.spendCopy(payload.value)
+    if (meter.budget?.refusal !== undefined) return discard(payload)
     if (isSettled(meter.container, meter)) return markSkipped(payload)
     meter.container = payload
     if (hasItems) meter.items = { payload, issueCount: 0, isStopped: false }
@@ -134,16 +152,19 @@ function buildContainerStep (def: ZodDefinition): Step {
 
 function runUnion (run: ZodRun, payload: ZodPayload, context: object, meter: Meter): Outcome {
   if (!isObject(payload.value)) return run(payload, context)
-  const { isInUnion } = meter
+  const { isInUnion, failedMembers } = meter
   meter.countsReads ||= isInUnion || meter.isInIntersection
   meter.isInUnion = true
+  meter.failedMembers = 0
   try {
     const outcome = run(payload, context)
+    if (outcome instanceof Promise) meter.budget?.spendPending(meter.failedMembers)
     const issue = outcome instanceof Promise ? undefined : outcome.issues[0]
     if (issue?.errors !== undefined && ++meter.failedUnions > MAX_DETAILED_UNIONS) issue.errors = []
     return outcome
   } finally {
     meter.isInUnion = isInUnion
+    meter.failedMembers = failedMembers
   }
 }
 
@@ -152,15 +173,17 @@ function runIntersection (
 ): Outcome {
   const { isInIntersection } = meter
   meter.countsReads ||= isInIntersection || meter.isInUnion
-  // It merges the results of its sides at every depth, and so copies them once more.
-  const copiedBytes = isInIntersection ? 0 : allIntegerKeyBytes(payload.value)
-  meter.budget?.spendCopies(copiedBytes)
-  if (meter.budget?.refusal !== undefined) return markSkipped(payload)
+  if (meter.budget?.refusal !== undefined) return discard(payload)
+  const finish = (merged: ZodPayload): ZodPayload => {
+    meter.budget?.spendMerge(merged.value, isInIntersection || meter.hasAsyncIntersection)
+    return meter.budget?.refusal === undefined ? merged : discard(merged)
+  }
   meter.isInIntersection = true
   try {
     const outcome = run(payload, context)
-    if (copiedBytes === 0) return outcome
-    return outcome instanceof Promise ? outcome.then(compactMerged) : compactMerged(outcome)
+    if (!(outcome instanceof Promise)) return finish(outcome)
+    meter.hasAsyncIntersection = true
+    return outcome.then(finish)
   } finally {
     meter.isInIntersection = isInIntersection
   }
@@ -228,13 +251,13 @@ function isFinal ({ code, path = [] }: ZodIssue): boolean {
   return code === 'invalid_key' ? path.length > 1 : code !== 'unrecognized_keys' || path.length > 0
 }
 
+/** A recent zod merges the values of an intersection's sides even if they have failed. */
+function discard (payload: ZodPayload): ZodPayload {
+  return markSkipped(Object.assign(payload, { value: undefined }))
+}
+
 /** Nothing forgives this issue, and it keeps all callbacks from the unfinished value. */
 function markSkipped (payload: ZodPayload): ZodPayload {
   payload.issues.push({ code: 'custom', message: SKIPPED, path: [], continue: false })
-  return payload
-}
-
-function compactMerged (payload: ZodPayload): ZodPayload {
-  compactAll(payload.value)
   return payload
 }

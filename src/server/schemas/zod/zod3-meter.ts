@@ -40,16 +40,19 @@ const ABORTED: Outcome = { status: 'aborted' }
 
 /** These run several schemas on one value. */
 const FORKS = new Set(['ZodUnion', 'ZodIntersection'])
-const COPIERS = new Set(['ZodObject', 'ZodRecord', 'ZodIntersection'])
+const WITH_FIELDS = new Set(['ZodObject', 'ZodRecord'])
+const COPIERS = new Set([...WITH_FIELDS, 'ZodIntersection'])
 
 interface Parse {
   readonly budget: Budget | undefined
   /** The number of forks around the schema that is running. */
   forks: number
+  /** How many of those are intersections. */
+  intersections: number
   root: Common | undefined
 }
 
-let running: Parse = { budget: undefined, forks: 0, root: undefined }
+let running: Parse = { budget: undefined, forks: 0, intersections: 0, root: undefined }
 
 /** zod passes its error map to every schema, so this one marks our parses. */
 function keepMessage (_issue: unknown, { defaultError }: { defaultError: string }): object {
@@ -59,7 +62,7 @@ function keepMessage (_issue: unknown, { defaultError }: { defaultError: string 
 /** Without a budget, it rejects nothing that zod accepts. */
 export function parseMetered (schema: Parser, value: unknown, budget: Budget | undefined): Result {
   const outer = running
-  running = { budget, forks: 0, root: undefined }
+  running = { budget, forks: 0, intersections: 0, root: undefined }
   try {
     const { data, error } = schema.safeParse(value, { errorMap: keepMessage })
     if (budget?.refusal !== undefined) return { issues: [{ message: budget.refusal }] }
@@ -74,23 +77,34 @@ export function meter (schema: Parser): void {
   // Its target is wrapped, and a second wrapper would take stack.
   if (typeName === 'ZodLazy') return
   const forks = FORKS.has(typeName) ? 1 : 0
+  const intersections = typeName === 'ZodIntersection' ? 1 : 0
   Reflect.set(schema, '_parse', function (this: Parser, input: Input): Outcome {
     if (input.parent.common.contextualErrorMap !== keepMessage) return parse.call(this, input)
     if (shouldSkip(this, input)) return ABORTED
     running.forks += forks
+    running.intersections += intersections
     const outcome = parse.call(this, input)
     running.forks -= forks
+    running.intersections -= intersections
+    if (intersections > 0) running.budget?.spendMerge(outcome.value, running.intersections > 0)
     if (outcome.status === 'aborted') noteAbort(input.parent.common)
     if (COPIERS.has(typeName) && isObject(outcome.value)) compactIntegerKeys(outcome.value)
-    return outcome
+    // Or each intersection above would still merge it.
+    return intersections > 0 && isRefused(input.parent.common) ? ABORTED : outcome
   })
 }
 
 function shouldSkip (schema: Parser, { data, parent: { common } }: Input): boolean {
-  const { budget, forks } = running
+  const { budget, forks, intersections } = running
   running.root ??= common
   if (common.isLost === true || common.issues.length >= MAX_ISSUES) return true
   if (forks > 1) budget?.spendReads(readsOf(schema, data))
+  if (intersections > 0 && WITH_FIELDS.has(schema._def.typeName)) budget?.spendCopy(data)
+  return isRefused(common)
+}
+
+function isRefused (common: Common): boolean {
+  const { budget } = running
   if (budget?.refusal === undefined) return false
   // zod throws for a failure without an issue.
   common.issues.push({ message: budget.refusal })
