@@ -3,8 +3,8 @@ import { connect, type Client } from '../helpers/client.ts'
 import { startServerProcess } from '../helpers/server-process.ts'
 
 const DEFAULT_DEPTH = 256
-/** Unoptimized frames are the largest. A third of the default stack is left for the app. */
-const COLD = ['--no-opt', '--no-maglev', '--stack-size=656']
+/** Unoptimized frames are the largest. A fifth of the default stack is left for the app. */
+const COLD = ['--no-opt', '--no-maglev', '--stack-size=787']
 
 /** Whether a level is an array, counted from the outside. */
 const SHAPES: Readonly<Record<string, (level: number) => boolean>> = {

@@ -116,7 +116,7 @@ void t.test('the work of valibot for a plain tagged union grows with the message
 void t.test('a fallback does not hide that a message is above its budget', async (t) => {
   const next = v.optional(v.lazy((): v.GenericSchema => node))
   const node = v.union(['x', 'y'].map((key) => v.object({ next, [key]: v.number() })))
-  const { peer } = await start(t, { save: echo(v.fallback(node, {})) })
+  const { peer } = await start(t, { save: echo(v.fallback(node, {} as never)) })
   let tree: object = { y: 1 }
   for (let level = 0; level < 30; level++) tree = { next: tree, y: 1 }
 
