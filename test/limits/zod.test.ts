@@ -6,7 +6,7 @@ const query = (input: z.ZodType): object => procedure.query({ input, handler: ()
 
 /** Returns a schema that accepts everything, and counts its runs. */
 function counter (): { runs: number, schema: z.ZodType } {
-  const state = { runs: 0, schema: z.unknown().refine(() => ++state.runs > 0) as z.ZodType }
+  const state = { runs: 0, schema: z.unknown().refine((): boolean => ++state.runs > 0) }
   return state
 }
 

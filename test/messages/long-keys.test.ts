@@ -7,9 +7,9 @@ import { startUntyped } from '../helpers/server.ts'
 import { procedure, start } from '../procedures/server.ts'
 
 const KEY_LENGTH = 200_000
-const DEPTH = 900
+const DEPTH = 250
 /** A copy of the key for each level would be `DEPTH` times its length. */
-const MAX_BYTES = 100 * KEY_LENGTH
+const MAX_BYTES = 50 * KEY_LENGTH
 
 const Texts = Type.Union([Type.String(), Type.Record(Type.String(), Type.Ref('Texts'))])
 const Translations = Type.Object({ texts: Type.Cyclic({ Texts }, 'Texts') })
