@@ -101,6 +101,8 @@ class Place {
   readonly #places: Map<string, Place>
   readonly #structures: readonly Structure[]
   readonly #classes: ReadonlyArray<abstract new () => unknown>
+  /** ArkType does not copy the keys that it strips. */
+  readonly #keepsIntegerKeys: boolean
   /** The places inside, created on first use, because a type may be recursive. */
   #children: { readonly declared: ReadonlyMap<string, Place>, readonly other: Place } | undefined
 
@@ -108,6 +110,8 @@ class Place {
     this.#places = places
     this.#structures = inputs.flatMap(({ inner }) => inner.structure ?? [])
     this.#classes = inputs.flatMap(classesOf)
+    this.#keepsIntegerKeys = this.#structures.some(({ index, props }) =>
+      index !== undefined || props.some(({ key }) => /^\d+$/.test(String(key))))
   }
 
   /** Adds what ArkType's copy of the result will take to `copies`. */
@@ -125,7 +129,7 @@ class Place {
       if (keys.length === 0 && lossOf(value) !== undefined) return value
       for (const key of keys) if (!Object.hasOwn(copy, key)) copy[key] = value[key]
     }
-    copies.integerKeyBytes += integerKeyBytes(copy)
+    if (this.#keepsIntegerKeys) copies.integerKeyBytes += integerKeyBytes(copy)
     for (const key of Object.keys(copy)) {
       copy[key] = (declared.get(key) ?? other).flatten(copy[key], copies)
     }
