@@ -6,7 +6,7 @@ export type Library = 'typebox' | 'zod'
  * Returns the files that a reader of the tutorial has after each numbered step.
  *
  * A named block is a whole file, or a diff of an earlier one. A name in the folder `zod/`
- * applies only to a reader who chose zod, and its `schemas.ts` replaces the one for TypeBox.
+ * applies only to a reader who switches to zod after the last step.
  */
 export function filesByStep (page: string, library: Library): Array<Map<string, string>> {
   const files = new Map<string, string>()

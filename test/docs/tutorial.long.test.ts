@@ -28,26 +28,25 @@ const env = (variables: NodeJS.ProcessEnv = {}): NodeJS.ProcessEnv => ({
 })
 
 const blocks = [...page.matchAll(/^```sh\n([^]*?)\n```$/gm)].map(([, text = '']) => text)
-const [create = '', , , start = '', talk = '', test = '', firstNode = '', secondNode = ''] = blocks
+const [create = '', start = '', talk = '', test = '', firstNode = '', secondNode = ''] = blocks
 const LAST_STEP = 13
 const cwd = mkdtempSync(join(tmpdir(), 'websock-tutorial-'))
 t.teardown(() => rm(cwd, { recursive: true, force: true }))
 
-void t.test('every step compiles, with TypeBox and with zod', async (t) => {
-  t.equal(blocks.length, 8, 'this file runs every block of commands')
+void t.test('every step compiles, and so does the finished app with zod', async (t) => {
+  t.equal(blocks.length, 7, 'this file runs every block of commands')
   await run(create.replaceAll(/^npm install .*$/gm, ''))
   for (const [, names = ''] of page.matchAll(/^npm install (?:--save-dev )?(.*)/gm)) {
     for (const { name } of names.split(' ').map(parsePackage)) {
       await link(name.replace(/^.*\/(fastify-websock)-\S+\.tgz$/, '$1'))
     }
   }
-  for (const library of ['typebox', 'zod'] as const) {
-    const steps = filesByStep(page, library)
-    t.equal(steps.length, LAST_STEP)
-    for (const [index, files] of steps.entries()) {
-      await save(join(cwd, 'src', folderOf(index + 1, library)), files)
-    }
+  const steps = filesByStep(page, 'typebox')
+  t.equal(steps.length, LAST_STEP)
+  for (const [index, files] of steps.entries()) {
+    await save(join(cwd, 'src', folderOf(index + 1, 'typebox')), files)
   }
+  await save(join(cwd, 'src', folderOf(LAST_STEP, 'zod')), filesByStep(page, 'zod').at(-1)!)
   await t.resolves(run(start.split('\n')[0] ?? ''))
 })
 
@@ -113,9 +112,8 @@ void t.test('step 11 rejects a join of the staff room', async (t) => {
 })
 
 void t.test('the tests of step 12 pass, with TypeBox and with zod', async (t) => {
-  for (const library of ['typebox', 'zod'] as const) {
-    t.match(await run(inStep(12, test, library)), /\bpass 2\n/, library)
-  }
+  t.match(await run(inStep(12, test)), /\bpass 2\n/)
+  t.match(await run(inStep(LAST_STEP, test, 'zod')), /\bpass 2\n/)
 })
 
 void t.test('in step 13, a client recovers after its node restarts', {
