@@ -58,8 +58,6 @@ export const gossip: FastifyPluginAsyncTypebox<GossipOptions> = async (app, opti
     },
     websocketOptions: {
       maxMessageBytes: MAX_FRAME_BYTES,
-      // Status lists wait for slow clients, but each single response must fit into the buffer.
-      maxBufferedBytes: 16 * MAX_FRAME_BYTES,
       // The protocol has its own heartbeat.
       heartbeatIntervalMs: 0
     },

@@ -39,8 +39,6 @@ export const watch: FastifyPluginAsyncTypebox<{ network: Network }> = async (app
       tags: ['gossip'],
       websocket: { receive: Type.Never(), send: ToPageSchema, info: InfoSchema }
     },
-    // The first message contains all games, which takes a while on a slow network.
-    websocketOptions: { slowPeer: 'wait' },
     websocketHandler: {
       init (_args, ws) {
         ws.subscribe(topics.pages)

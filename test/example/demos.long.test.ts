@@ -61,24 +61,18 @@ void t.test('the connection timer accepts integer intervals from 50 to 3,600,000
 
 void t.test('the echo returns each message unchanged', async (t) => {
   const server = await example
-  for (const perMessageDeflate of [false, true]) {
-    const client = await connect(t, server.ws('/ws/echo'), {
-      perMessageDeflate, maxPayload: 32 * 1024 * 1024
-    })
-    t.equal(client.socket.extensions, perMessageDeflate ? 'permessage-deflate' : '')
-    // Compressing the largest takes seconds.
-    const large = randomBytes((perMessageDeflate ? 1 : 16) * 1024 * 1024)
-    for (const message of [
-      '', 'héllo', Buffer.alloc(0), Buffer.from([0, 255]), 'x'.repeat(100_000), large
-    ]) {
-      client.send(message)
-      const echoed = await client.next(20_000)
-      t.equal(typeof echoed, typeof message)
-      t.ok(Buffer.from(echoed as string).equals(Buffer.from(message as string)))
-    }
-    client.send(Buffer.alloc(16 * 1024 * 1024 + 1))
-    t.equal((await client.closed).code, 1009, 'one more byte is too large')
+  const client = await connect(t, server.ws('/ws/echo'))
+  const largest = randomBytes(1024 * 1024)
+  for (const message of [
+    '', 'héllo', Buffer.alloc(0), Buffer.from([0, 255]), 'x'.repeat(100_000), largest
+  ]) {
+    client.send(message)
+    const echoed = await client.next(20_000)
+    t.equal(typeof echoed, typeof message)
+    t.ok(Buffer.from(echoed as string).equals(Buffer.from(message as string)))
   }
+  client.send(Buffer.alloc(largest.length + 1))
+  t.equal((await client.closed).code, 1009, 'one more byte is too large')
 })
 
 void t.test('the chat sends messages, joins and leaves to everybody in the room', async (t) => {

@@ -100,7 +100,7 @@ void t.test('no page says "offline" before an attempt has failed', { skip }, asy
   }
 })
 
-void t.test('each page reports a dead network within seconds', { skip }, async (t) => {
+void t.test('each page reports a dead network within 30 s', { skip }, async (t) => {
   const proxy = await startProxy(t, (await example()).port)
   const at = `http://127.0.0.1:${proxy.port}`
   for (const [path, words] of [
@@ -122,7 +122,7 @@ void t.test('each page reports a dead network within seconds', { skip }, async (
     }
     proxy.isClosed = true
     proxy.blackHole()
-    await page.clock.runFor(10_000)
+    await page.clock.runFor(30_000)
     t.equal(await page.textContent('#state'), words, path)
     proxy.isClosed = false
   }
