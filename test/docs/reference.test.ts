@@ -9,7 +9,7 @@ import {
   COMPRESS_OPTIONS, DRAIN_OPTIONS, PLUGIN_OPTIONS, RATE_LIMIT_OPTIONS
 } from '../../src/server/options/options.ts'
 import { channels } from '../../src/server/telemetry/channels.ts'
-import { CONNECTION_LOG_FIELDS } from '../../src/server/telemetry/connection-log.ts'
+import { CONNECTION_LOG_FIELDS } from '../../src/server/options/log-fields.ts'
 import { closeCodes } from '../../src/wire/close-codes.ts'
 import { PACKED_PAGES, readPage, ROOT, tableUnder } from './pages.ts'
 

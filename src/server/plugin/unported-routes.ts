@@ -2,7 +2,7 @@ import type { FastifyInstance, onRequestHookHandler, RouteOptions } from 'fastif
 import { checkOptions } from '../options/check.ts'
 import { ROUTE_OPTIONS, type WebsocketOptions } from '../options/options.ts'
 import { checkOrigin } from '../upgrade/handshake.ts'
-import type { CheckOrigin } from '../upgrade/origin.ts'
+import type { CheckOrigin } from '../options/origins.ts'
 import type { UpgradeGate } from '../upgrade/upgrade-gate.ts'
 import { makeResponsesFinal } from './final-response.ts'
 import { warnOfAnyOrigin } from './on-route.ts'

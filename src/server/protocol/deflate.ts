@@ -1,4 +1,5 @@
 import { constants, deflateRaw, deflateRawSync, inflateRawSync, type Zlib } from 'node:zlib'
+import { TOKEN, TOKEN_CHARACTER } from './token.ts'
 
 /*
  * permessage-deflate (RFC 7692), without context takeover in either direction: no connection keeps
@@ -27,9 +28,6 @@ export type Inflated = Buffer | 'too big' | 'invalid'
 /** The bytes that end every zlib flush. The sender strips them (RFC 7692 §7.2.1). */
 const TAIL = Buffer.from([0, 0, 0xff, 0xff])
 
-const TOKEN_CHARACTER = /[!#$%&'*+\-.^_`|~0-9A-Za-z]/.source
-/** Matches a token (RFC 9110 §5.6.2). */
-export const TOKEN = `${TOKEN_CHARACTER}+`
 /** Matches a token in quotes, in which a backslash may precede any character (RFC 6455 §9.1). */
 const QUOTED_TOKEN = `"(?:\\\\?${TOKEN_CHARACTER})+"`
 /** Matches `name` or `name=value` (RFC 6455 §9.1), and captures both. */

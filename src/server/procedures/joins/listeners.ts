@@ -2,7 +2,7 @@ import type { Topics } from '../../connection/ports.ts'
 import { Holdings, type Holding } from '../../connection/requests/holdings.ts'
 import type { Scope } from '../../connection/requests/scope.ts'
 import { FST_WEBSOCK_TOO_MANY_JOINS } from '../../errors.ts'
-import type { TopicListener } from '../../pubsub/listener.ts'
+import type { TopicListener } from '../../handler/events.ts'
 
 /** Each listener multiplies the work for one change of presence. */
 const MAX_LISTENERS_PER_TOPIC = 16

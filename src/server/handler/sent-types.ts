@@ -1,5 +1,5 @@
 import type { FastifyTypeProvider } from 'fastify'
-import type { RawSend } from '../handler/context.ts'
+import type { RawSend } from './context.ts'
 import type { MessagesOf, Serialized, StandardSchema } from './schema-types.ts'
 
 /*
