@@ -1,15 +1,13 @@
-import type { DecodedCall, DecodedControl } from './decoded.ts'
-import type { ConnectionItem } from './dispatch.ts'
-import type { RequestHeader } from './requests/protocol.ts'
+import type { DecodedCall, DecodedControl, CallHeader } from './decoded.ts'
 
 /** The calls of one connection. `procedures/` implements this, and the route creates it. */
 export interface Calls {
   /** The `concurrent` mutations that have left the mailbox, and wait for `maxConcurrentCalls`. */
   readonly waitingMutations: number
   /** Stores a call in its mailbox item. What this throws becomes the call's reply. */
-  begin (item: ConnectionItem, decoded: DecodedCall): void
+  begin (item: CallItem, decoded: DecodedCall): void
   /** Like `begin`, for a call that has failed validation. */
-  beginInvalid (item: ConnectionItem, header: RequestHeader): void
+  beginInvalid (item: CallItem, header: CallHeader): void
   /**
    * Acts on a message that arrives while the mailbox is busy or closed, if it is a control message.
    * Returns true if it need not be queued. A `$leave` is still queued, for what is ahead of it.
@@ -25,4 +23,37 @@ export interface Calls {
   startCleanups (isLast: boolean): Promise<void> | undefined
   /** Called when the connection starts closing. */
   end (): void
+}
+
+/** The part of a mailbox item that concerns its call. */
+export interface CallItem {
+  readonly bytes?: number
+  /** Set when the message has been decoded, if it is a call. */
+  call?: MailboxCall
+}
+
+/** The call of the mailbox item that is being handled. Its connection reports the outcome to it. */
+export interface MailboxCall {
+  /** Absent for an invalid call. */
+  readonly procedure?: { readonly path: string }
+  /** Whether its client waits for the reply, and can be expected to cancel it at a timeout. */
+  readonly isAwaited?: boolean
+  /** Whether it runs concurrently. It then holds the mailbox only until its input fits. */
+  readonly isTask?: boolean
+  /** Replaces the callback for a valid call. Returns a `CallResult`, or a promise of one. */
+  run? (input: unknown, state: unknown): unknown
+  /**
+   * Ends a call that has neither replied nor failed: with 403 after `guard`, with 400 if it is
+   * invalid, and without a reply if the connection is closing.
+   */
+  reject (isClosing: boolean): void
+  /** Ends the call with the reply for a thrown error. Never throws. */
+  fail (error: unknown, callback: string): void
+}
+
+/** What `run` returns. Without a call, the reply is sent later, from outside the mailbox. */
+export class CallResult {
+  constructor (
+    readonly call: { reply (value: unknown): void } | undefined, readonly value: unknown
+  ) {}
 }

@@ -1,8 +1,7 @@
 import { closeCodes } from '../../wire/close-codes.ts'
 import type { AnyCodec, Codec } from '../../wire/codec.ts'
 import type { RawMessage } from '../../wire/frame.ts'
-import type { Decoded, DecodedNow } from '../connection/decoded.ts'
-import type { RequestHeader } from '../connection/requests/protocol.ts'
+import type { Decoded, DecodedNow, CallHeader } from '../connection/decoded.ts'
 import { FST_WEBSOCK_INVALID_MESSAGE } from '../errors.ts'
 import type { InvalidMessage } from '../lifecycle.ts'
 import { rejectPromise } from '../schemas/check.ts'
@@ -77,7 +76,7 @@ function toDecoded (parsed: ParsedNow, decoded: unknown, data: string | Buffer):
   return invalid(new Invalid('mismatch', text, data, mismatch.cause, decoded), header)
 }
 
-function invalid (problem: InvalidMessage, header?: RequestHeader): DecodedNow {
+function invalid (problem: InvalidMessage, header?: CallHeader): DecodedNow {
   return { type: 'invalid', problem, header }
 }
 

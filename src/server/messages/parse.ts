@@ -1,12 +1,11 @@
-import type { DecodedValid } from '../connection/decoded.ts'
-import type { RequestHeader } from '../connection/requests/protocol.ts'
+import type { DecodedValid, CallHeader } from '../connection/decoded.ts'
 import { Mismatch, type Check } from '../schemas/check.ts'
 
 /** A message that has failed validation. With a header, its client awaits a reply. */
 export interface Mismatched {
   readonly type: 'mismatch'
   readonly mismatch: Mismatch
-  readonly header: RequestHeader | undefined
+  readonly header: CallHeader | undefined
 }
 
 export type ParsedNow = DecodedValid | Mismatched
@@ -31,6 +30,6 @@ export function buildParse (check: Check): Parse {
   }
 }
 
-export function mismatched (mismatch: Mismatch, header?: RequestHeader): Mismatched {
+export function mismatched (mismatch: Mismatch, header?: CallHeader): Mismatched {
   return { type: 'mismatch', mismatch, header }
 }

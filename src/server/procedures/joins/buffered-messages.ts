@@ -1,6 +1,6 @@
 import type { ConnectionCore } from '../../connection/core.ts'
-import type { Scope } from '../../connection/requests/scope.ts'
-import type { Subscriptions } from '../../connection/requests/subscriptions.ts'
+import type { Scope } from '../../connection/scopes/scope.ts'
+import type { Subscriptions } from '../../connection/scopes/subscriptions.ts'
 import { FST_WEBSOCK_MESSAGES_MISSED } from '../../errors.ts'
 import { OpenResult } from '../../transport/open-result.ts'
 import type { PreparedMessage } from '../../transport/prepared-message.ts'

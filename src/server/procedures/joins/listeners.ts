@@ -1,6 +1,6 @@
 import type { Topics } from '../../connection/ports.ts'
-import { Holdings, type Holding } from '../../connection/requests/holdings.ts'
-import type { Scope } from '../../connection/requests/scope.ts'
+import { Holdings, type Holding } from '../../connection/scopes/holdings.ts'
+import type { Scope } from '../../connection/scopes/scope.ts'
 import { FST_WEBSOCK_TOO_MANY_JOINS } from '../../errors.ts'
 import type { TopicListener } from '../../handler/events.ts'
 

@@ -1,5 +1,5 @@
 import type { OutgoingFrame } from '../../../wire/frame.ts'
-import { sendOrClose } from '../../connection/requests/exchange.ts'
+import { sendOrClose } from '../replies/exchange.ts'
 import { PreparedMessage } from '../../transport/prepared-message.ts'
 import type { CallsOwner } from '../owner.ts'
 

@@ -1,6 +1,6 @@
 import type { OutgoingFrame } from '../../../wire/frame.ts'
 import type { RequestRef } from '../../../wire/reply.ts'
-import { sendOrClose } from '../../connection/requests/exchange.ts'
+import { sendOrClose } from '../replies/exchange.ts'
 import { FST_WEBSOCK_STREAM_STALLED } from '../../errors.ts'
 import { ProgressTimeout } from '../../transport/progress.ts'
 import type { CallScope } from '../call-scope.ts'

@@ -1,4 +1,4 @@
-import { topicTagOf } from '../../connection/requests/protocol.ts'
+import { topicTagOf } from '../../connection/scopes/topic-tag.ts'
 
 /** Together they limit the cache to about 3 MB. */
 const MAX_RECENT_TAGS = 10_000

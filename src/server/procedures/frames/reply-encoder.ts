@@ -1,11 +1,11 @@
 import type { OutgoingFrame } from '../../../wire/frame.ts'
 import type { JoinFields } from '../../../wire/join.ts'
 import type { RequestRef } from '../../../wire/reply.ts'
-import type { EncodeError } from '../../connection/requests/protocol.ts'
+import type { EncodeError } from '../compiled.ts'
 import { FST_WEBSOCK_UNSENDABLE } from '../../errors.ts'
 import { messageOf } from '../../foreign-value.ts'
 import { buildCheck, Mismatch } from '../../schemas/check.ts'
-import { buildEncode, type EncodeOptions } from '../encode.ts'
+import { buildEncode, type EncodeOptions } from '../../messages/encode.ts'
 import { buildStrip } from '../../schemas/strip.ts'
 import { TypeToken } from '../../schemas/typed.ts'
 

@@ -4,12 +4,13 @@ import type { ReplyProblem } from '../../../wire/reply.ts'
 import { writeLog, type Log, type LogFields } from '../../log.ts'
 import { channels, type RequestStartMessage } from '../../telemetry/channels.ts'
 import type { RequestOutcome } from '../../telemetry/request-meter.ts'
-import type { ConnectionCore } from '../core.ts'
-import { CallLog, logsDebug, REQUEST_FAILED } from './call-log.ts'
+import type { ConnectionCore } from '../../connection/core.ts'
+import { CallLog, logsDebug, CALL_FAILED } from './call-log.ts'
 import {
   applyPresenceLimit, applyTopicLimit, describeFailure, genericProblem, type Failure
 } from './problem.ts'
-import type { EncodeError, RequestHeader } from './protocol.ts'
+import type { CallHeader } from '../../connection/decoded.ts'
+import type { EncodeError } from '../compiled.ts'
 
 export interface ExchangeOwner extends ConnectionCore {
   readonly getLog: Log
@@ -27,7 +28,7 @@ const SUCCESS: RequestOutcome = { statusCode: 200 }
  * meter counts an exchange without a reply when its connection has closed.
  */
 export class Exchange {
-  readonly header: RequestHeader
+  readonly header: CallHeader
   readonly #connection: ExchangeOwner
   readonly #encodeError: EncodeError
   /** Identifies this exchange to the meter. */
@@ -39,7 +40,7 @@ export class Exchange {
 
   /** `key` is the idempotency key of a call, which identifies it in the log in place of its ref. */
   constructor (
-    connection: ExchangeOwner, header: RequestHeader, encodeError: EncodeError, key?: string
+    connection: ExchangeOwner, header: CallHeader, encodeError: EncodeError, key?: string
   ) {
     this.header = header
     this.#connection = connection
@@ -106,7 +107,7 @@ export class Exchange {
     const mistake = calledPath !== undefined && { reason: invalid?.message }
     const fields = { kind, statusCode, code, ...mistake, ...this.#original }
     if (this.#callLog === undefined) {
-      writeLog(this.#connection.getLog, 'debug', { ref, ...fields }, REQUEST_FAILED)
+      writeLog(this.#connection.getLog, 'debug', { ref, ...fields }, CALL_FAILED)
     } else this.#callLog.failed(encoded.problem, { ...fields, ...this.#delivery })
     this.#send(encoded.frame, { statusCode, code, error })
   }

@@ -1,4 +1,6 @@
-import { buildEncodeWith, type Encode, type EncodeOptions, type EncodeWith } from '../encode.ts'
+import {
+  buildEncodeWith, type Encode, type EncodeOptions, type EncodeWith
+} from '../../messages/encode.ts'
 import { removeFromJson, removeFromMessage } from './reserved-fields.ts'
 
 /**

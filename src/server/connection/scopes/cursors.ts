@@ -5,7 +5,7 @@ import type { KeptTopic } from '../../handler/topic.ts'
 import type { ConnectionCore } from '../core.ts'
 import type { Cursor, TopicMember } from '../ports.ts'
 import { Holdings, type Holding } from './holdings.ts'
-import { topicTagOf } from './protocol.ts'
+import { topicTagOf } from './topic-tag.ts'
 import type { Scope } from './scope.ts'
 
 /**

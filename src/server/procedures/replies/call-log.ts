@@ -3,7 +3,7 @@ import type { ReplyProblem, RequestRef } from '../../../wire/reply.ts'
 import { writeLog, type Log, type LogFields } from '../../log.ts'
 
 /** The message for every error reply. */
-export const REQUEST_FAILED = 'a websocket request failed'
+export const CALL_FAILED = 'a websocket request failed'
 
 /** An input can have thousands of invalid items. */
 const MAX_INVALID_FIELDS = 10
@@ -34,7 +34,7 @@ export class CallLog {
     const invalidFields = issues?.slice(0, MAX_INVALID_FIELDS)
       .map(({ path }) => ['input', ...path].join('/'))
     const all = { statusCode, code, ...invalidFields && { invalidFields }, ...fields }
-    this.#writeOutcome(all, REQUEST_FAILED)
+    this.#writeOutcome(all, CALL_FAILED)
   }
 
   /** The call has ended without a reply, because its connection is closing. */
