@@ -32,7 +32,7 @@ const URLS: Record<string, string[]> = {
 }
 
 /** The values of each constraint, and the header that its strategy reads. */
-export const CONSTRAINTS = {
+const CONSTRAINTS = {
   host: { header: 'host', values: ['a.example', 'b.example'] },
   version: { header: 'accept-version', values: ['1.0.0', '2.0.0'] },
   tenant: { header: 'x-tenant', values: ['a', 'b'] }

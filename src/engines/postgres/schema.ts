@@ -8,7 +8,7 @@ import { TABLES } from './sql/tables.ts'
 /** The version of the tables and of the functions' signatures. */
 export const FORMAT = 1
 /** The version of the functions' bodies. Increment it with every change to them. */
-export const REVISION = 2
+const REVISION = 2
 
 /** Options of `postgresSchema`. */
 export interface PostgresSchemaOptions {
