@@ -18,12 +18,14 @@ export function takeRandomTurns (t: Teardown, random: Random, oneIn = 4): void {
   TimeSlice.prototype.measure = function () {
     if (random(oneIn) !== 0) return
     const { now } = performance
+    const isFaked = Object.hasOwn(performance, 'now')
     // The first piece of work in a turn never uses up the slice.
     for (const spentMs of [10, 20]) {
       performance.now = () => now.call(performance) + spentMs
       measure.call(this)
     }
-    performance.now = now
+    if (isFaked) performance.now = now
+    else Reflect.deleteProperty(performance, 'now')
     this.start()
   }
   t.teardown(() => { TimeSlice.prototype.measure = measure })
