@@ -113,8 +113,9 @@ void t.test('a recursive union with an async check never accepts an invalid inpu
   const isAllowed = async (name: string): Promise<boolean> => name !== 'bad'
   const serveWith = (check: typeof isAllowed) => {
     const name = z.string().refine(check)
+    // With a bare literal, no value would be visited twice.
     const Filter: z.ZodType = z.lazy(() => z.union(KINDS.map((kind) =>
-      z.object({ kind: z.literal(kind), name, next: Filter.optional() }))))
+      z.object({ kind: z.literal(kind).readonly(), name, next: Filter.optional() }))))
     return serve(t, 'zod', { search: procedure.query({ input: Filter, handler: echo }) })
   }
   if (isUnsafe) await t.rejects(serveWith(isAllowed), { message: /update zod to 4.7/ })
