@@ -109,7 +109,7 @@ class Server {
  */
 async function startServer ({
   server, options, runtime = 'node', socketIo = false, joins = false, compresses = false,
-  polls = false, isHttp = false, nodes = [{}], relays = false
+  polls = false, isHttp = false, nodes = [{}], relays = false, path = '/ws'
 }) {
   if (runtime === 'bun' && !existsSync(BUN)) throw new Error('Bun is not installed')
   // The rows of a table share one Redis, and must not spend time on each other's messages.
@@ -145,7 +145,7 @@ async function startServer ({
       compresses,
       polls,
       isHttp,
-      path: socketIo ? '/socket.io/?EIO=4&transport=websocket' : '/ws'
+      path: socketIo ? '/socket.io/?EIO=4&transport=websocket' : path
     })
   } catch (error) {
     await Promise.all(children.map((child) => child.stop()))

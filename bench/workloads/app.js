@@ -2,6 +2,7 @@
 
 const { measureOpenConnections } = require('../harness/open-connections')
 const { measureTable } = require('../harness/table')
+const { RECEIPT_TOKEN } = require('../load/app/receipts')
 
 const CONNECTIONS = 16
 const MEMBERS = 1000
@@ -88,7 +89,8 @@ const TABLES = [
 function ourRow (schemas) {
   // The load generator answers no pings.
   const options = { task: 'app', variant: { schemas }, plugin: { heartbeatIntervalMs: 600_000 } }
-  return { name: `ours, ${schemas}`, server: 'ours', protocol: 'ours', options }
+  const path = `/ws?${RECEIPT_TOKEN}`
+  return { name: `ours, ${schemas}`, server: 'ours', protocol: 'ours', path, options }
 }
 
 async function measureCpu ({ load, mode }, table) {

@@ -2,6 +2,7 @@
 
 const { Slice } = require('../slice')
 const { PROTOCOLS, WINDOW } = require('./protocols')
+const { isReceipt, requestReceiptIfDue } = require('./receipts')
 const { readResponses } = require('./responses')
 
 const ORDER = { item: 'a pot of green tea', quantity: 3 }
@@ -121,6 +122,7 @@ function buildExchange (clients, protocol, fail) {
   for (const client of clients) {
     client.onEnd = (reason) => fail(new Error(reason))
     readResponses(client, protocol === 'http', (payload) => {
+      if (isReceipt(payload)) return
       const exchange = pending.get(client)
       const part = exchange?.expected[exchange.count++]
       if (part === undefined || !payload.includes(part)) {
@@ -132,7 +134,9 @@ function buildExchange (clients, protocol, fail) {
   }
   return (client, request, expected, done, onProgress) => {
     pending.set(client, { expected, count: 0, done, onProgress })
-    if (request !== undefined) client.write(request)
+    if (request === undefined) return
+    client.write(request)
+    requestReceiptIfDue(client)
   }
 }
 

@@ -8,7 +8,9 @@ const WINDOW = 128
 const frame = (text) => maskedFrame('text', Buffer.from(text))
 const json = (value) => frame(JSON.stringify(value))
 
-const OUR_KINDS = { tokens: { kind: 'stream', window: WINDOW }, watch: { kind: 'join' } }
+const OUR_KINDS = { tokens: { kind: 'stream', window: WINDOW }, watch: { kind: 'join', since: '' } }
+/** The refs of this library's client have 15 digits. */
+const ourRef = (id) => `${1e14 + id}`
 const TRPC_METHODS = { tokens: 'subscription', watch: 'subscription', announce: 'mutation' }
 
 /**
@@ -22,9 +24,9 @@ const TRPC_METHODS = { tokens: 'subscription', watch: 'subscription', announce: 
 const PROTOCOLS = {
   ours: {
     calls: each((name, id, input) =>
-      json({ $call: name, ...OUR_KINDS[name], ref: `${id}`, input })),
-    leave: (id) => json({ $leave: `${id}` }),
-    acknowledge: (id, count) => json({ $ack: `${id}`, count }),
+      json({ $call: name, ...OUR_KINDS[name], ref: ourRef(id), input })),
+    leave: (id) => json({ $leave: ourRef(id) }),
+    acknowledge: (id, count) => json({ $ack: ourRef(id), count }),
     started: '"topics":',
     aroundStream: ['"$reply":'],
     afterLeave: []
