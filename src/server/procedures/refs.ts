@@ -1,5 +1,6 @@
 import type { RequestRef } from '../../wire/reply.ts'
 import { FST_WEBSOCK_TOO_MANY_JOINS } from '../errors.ts'
+import { LeanMap } from '../maps.ts'
 
 /** A call that has not ended, as its client and its connection can address it. */
 export interface OpenCall {
@@ -17,10 +18,10 @@ export interface OpenCall {
 /** The calls of one connection that have not ended, by ref. */
 export class Refs {
   /** A call without a ref is its own key: nothing can replace or cancel it. */
-  readonly #calls = new Map<string | OpenCall, OpenCall>()
+  readonly #calls = new LeanMap<string | OpenCall, OpenCall>()
   #joinCount = 0
 
-  get all (): OpenCall[] { return [...this.#calls.values()] }
+  get all (): OpenCall[] { return this.#calls.values() }
 
   find (ref: RequestRef): OpenCall | undefined {
     return ref === null ? undefined : this.#calls.get(String(ref))

@@ -1,4 +1,5 @@
 import { AsyncResource } from 'node:async_hooks'
+import { LeanSet } from '../maps.ts'
 import type { CallsOwner } from './owner.ts'
 
 type TimeSlice = CallsOwner['transport']['slice']
@@ -7,7 +8,7 @@ type TimeSlice = CallsOwner['transport']['slice']
 export class Slots {
   readonly #max: number
   readonly #slice: TimeSlice
-  readonly #running = new Set<object>()
+  readonly #running = new LeanSet<object>()
   readonly #waiting = new Map<object, () => void>()
 
   constructor (max: number, slice: TimeSlice) {

@@ -60,7 +60,7 @@ export class Cursors extends Holdings<Following> {
   protected override onReleased ({ value }: Holding<Following>): void { value.cursor.end() }
 
   get #all (): Array<Holding<Following>> {
-    return [...this.keys].flatMap((topic) => [...this.of(topic)])
+    return this.keys.flatMap((topic) => [...this.of(topic)])
   }
 
   /**

@@ -1,3 +1,4 @@
+import { LeanMap } from '../../maps.ts'
 import type { Held, Scope } from './scope.ts'
 
 /** The fact that one scope holds one key. The holdings of a key form a list, newest first. */
@@ -23,11 +24,11 @@ export class Holding<Value> implements Held {
  * and need no collection per key.
  */
 export abstract class Holdings<Value> {
-  readonly #newest = new Map<string, Holding<Value>>()
+  readonly #newest = new LeanMap<string, Holding<Value>>()
 
   /** The number of keys that are held. */
   get size (): number { return this.#newest.size }
-  get keys (): Iterable<string> { return this.#newest.keys() }
+  get keys (): string[] { return this.#newest.keys() }
 
   has (key: string): boolean { return this.#newest.has(key) }
 

@@ -2,6 +2,7 @@ import type { ConnectionCore } from '../../connection/core.ts'
 import type { Scope } from '../../connection/scopes/scope.ts'
 import type { Subscriptions } from '../../connection/scopes/subscriptions.ts'
 import { FST_WEBSOCK_MESSAGES_MISSED } from '../../errors.ts'
+import { LeanMap, LeanSet } from '../../maps.ts'
 import { OpenResult } from '../../transport/open-result.ts'
 import type { PreparedMessage } from '../../transport/prepared-message.ts'
 import type { CallScope } from '../call-scope.ts'
@@ -38,11 +39,11 @@ export class BufferedMessages {
   readonly #subscriptions: Subscriptions
   readonly #total: BufferedBytes
   /** The joins whose handler has started, and that have no reply yet. */
-  readonly #joining = new Set<CallScope>()
+  readonly #joining = new LeanSet<CallScope>()
   /** The joins whose clean end waits for their reply, or for buffered messages. */
-  readonly #finishing = new Set<Scope>()
+  readonly #finishing = new LeanSet<Scope>()
   /** The joins whose messages count as their result. */
-  readonly #results = new Map<Recipient, OpenResult>()
+  readonly #results = new LeanMap<Recipient, OpenResult>()
   #buffered: Buffered[] = []
   #isOverflowPending = false
 
@@ -111,7 +112,7 @@ export class BufferedMessages {
         if (isWanted) this.#send(buffered)
       }
     }
-    for (const each of [...this.#finishing]) if (this.#finishing.delete(each)) each.finish()
+    for (const each of this.#finishing.keys()) if (this.#finishing.delete(each)) each.finish()
   }
 
   #send ({ message, bytes }: Buffered): void {
@@ -125,7 +126,7 @@ export class BufferedMessages {
    * blocks everything meanwhile, so that what this code sends cannot overtake the buffer.
    */
   #blockersOf (to: Recipient): CallScope[] {
-    return [...this.#joining].filter((join) => join.hasEnded || this.#isFor(join, to))
+    return this.#joining.keys().filter((join) => join.hasEnded || this.#isFor(join, to))
   }
 
   #isFor (join: Scope, to: Recipient): boolean {

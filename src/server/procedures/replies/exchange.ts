@@ -2,8 +2,8 @@ import type { FastifyBaseLogger } from 'fastify'
 import type { OutgoingFrame } from '../../../wire/frame.ts'
 import type { ReplyProblem } from '../../../wire/reply.ts'
 import { writeLog, type Log, type LogFields } from '../../log.ts'
-import { channels, type RequestStartMessage } from '../../telemetry/channels.ts'
-import type { RequestOutcome } from '../../telemetry/request-meter.ts'
+import { channels } from '../../telemetry/channels.ts'
+import type { JoinStats, MeteredRequest, RequestOutcome } from '../../telemetry/request-meter.ts'
 import type { ConnectionCore } from '../../connection/core.ts'
 import { CallLog, logsDebug, CALL_FAILED } from './call-log.ts'
 import {
@@ -31,8 +31,7 @@ export class Exchange {
   readonly header: CallHeader
   readonly #connection: ExchangeOwner
   readonly #encodeError: EncodeError
-  /** Identifies this exchange to the meter. */
-  readonly #metered: RequestStartMessage
+  readonly #metered: MeteredRequest
   readonly #callLog: CallLog | undefined
   /** The thrown error behind a 4xx, before `mapError`. No other log entry has it. */
   #original: LogFields | undefined
@@ -52,9 +51,7 @@ export class Exchange {
       ? new CallLog(connection.getLog, procedure, key ?? header.ref?.toString() ?? null)
       : undefined
     // A handler that never returns would leave no entry.
-    if (this.#callLog !== undefined) {
-      telemetry.requests.onUnanswered(this.#metered, () => this.logAbort(undefined))
-    }
+    if (this.#callLog !== undefined) this.#metered.onUnanswered = () => this.logAbort(undefined)
   }
 
   get isAnswered (): boolean { return this.#isAnswered }
@@ -73,11 +70,15 @@ export class Exchange {
   }
 
   /** Runs a procedure with the stores that a tracer has bound to `procedure:run`. */
-  trace (run: () => unknown): unknown { return channels.procedureRun.runStores(this.#metered, run) }
+  trace (run: () => unknown): unknown {
+    return channels.procedureRun.runStores(this.#metered.message, run)
+  }
 
-  /** Counts a join as active, until `RequestMeter.joinEnded` is called with the same object. */
-  countJoined (join: object): void {
-    this.#connection.telemetry.requests.joined(this.#metered, join)
+  /** Counts a join as active, until `countJoinEnded` or the end of its connection. */
+  countJoined (): void { this.#connection.telemetry.requests.joined(this.#metered) }
+
+  countJoinEnded (cause: keyof JoinStats['ended']): void {
+    this.#connection.telemetry.requests.joinEnded(this.#metered, cause)
   }
 
   /** Applies `mapError`, and decides what the client and the log learn. Never throws. */
