@@ -27,8 +27,6 @@ export const processOutput: FastifyPluginAsync<ProcessOutputOptions> = async (ap
         return reply.code(401).send()
       }
     },
-    // Gives a slow client time to read the last output.
-    websocketOptions: { closeTimeoutMs: 30_000 },
     websocketHandler: {
       async init (_args, ws) {
         const child = spawn(command, args, { env })

@@ -27,11 +27,11 @@ const TIMEOUTS: Record<string, Timeout> = {
       return () => client.closeCode === 1011
     }
   },
-  'an unanswered close frame': {
+  'an unanswered close frame without a heartbeat': {
     option: 'closeTimeoutMs',
     defaultMs: 5_000,
     async start (t, options) {
-      const { client, ws } = await startManual(t, options)
+      const { client, ws } = await startManual(t, { ...options, heartbeatIntervalMs: 0 })
       ws.close()
       return () => client.isDestroyed
     }
@@ -113,7 +113,7 @@ test('closeTimeoutMs restarts while the client reads, for up to 30 s', async (t,
 })
 
 test('closeTimeoutMs expires when the client stops reading', async (t, clock) => {
-  const { client, ws } = await startManual(t)
+  const { client, ws } = await startManual(t, { closeTimeoutMs: 5_000 })
   client.stopReading()
   ws.send(DOWNLOAD)
   ws.close()

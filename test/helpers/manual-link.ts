@@ -2,14 +2,14 @@ import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import type { TerminateReason, WebsockOptions } from '../../src/index.ts'
 import { handshake, RawClient, type Headers } from './raw.ts'
-import { startRoute, type App, type Handler, type Teardown } from './server.ts'
+import { startRoute, type App, type Handler, type ServerOptions, type Teardown } from './server.ts'
 import { turns } from './until.ts'
 
 type Context = Parameters<NonNullable<Handler['handleIn']>>[2]
 
 /** Starts a server with one route and one `ManualClient`, whose `ws` and reasons it returns. */
 export async function startManual (
-  t: Teardown, options: WebsockOptions = {}, handler: Handler = {}
+  t: Teardown, options: WebsockOptions = {}, handler: Handler = {}, server: ServerOptions = {}
 ) {
   const contexts: Context[] = []
   const reasons: TerminateReason[] = []
@@ -23,7 +23,7 @@ export async function startManual (
       reasons.push(reason)
       return handler.terminate?.(reason, state, ws)
     }
-  }, {}, { websock: options })
+  }, {}, { ...server, websock: options })
   const client = await connectManually(t, app, { 'Sec-WebSocket-Extensions': 'permessage-deflate' })
   return { app, logs, client, ws: contexts[0]!, reasons }
 }

@@ -13,7 +13,8 @@ export const CONNECTION_LOG_FIELDS = [
   'error',
   'problem',
   'transport',
-  'messagesUnhandled'
+  'messagesUnhandled',
+  'closeUnconfirmed'
 ] as const
 
 /** A field name for the `connectionLogFields` option. */
