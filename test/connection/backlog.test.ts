@@ -144,7 +144,7 @@ for (const [name, limit] of Object.entries(LIMITS)) {
 }
 
 test('ref.replace leaves the backlog of an open connection one timeout', async (t, clock) => {
-  const { ws, send, outcome } = await start(t, clock)
+  const { ws, send, outcome } = await start(t, clock, {}, { closeTimeoutMs: 5_000 })
   await send(...repeat(100, 900))
   const replaced = ws.ref.replace()
   t.equal((await outcome()).events.at(-1), '5000: terminate')
