@@ -105,7 +105,9 @@ function isPlain (value: unknown, depth: number): boolean {
   if (!isObject(value)) return typeof value !== 'number' || Number.isFinite(value)
   if (depth > MAX_PLAIN_DEPTH || value.toJSON) return value instanceof Date && !lossOf(value)
   if (Array.isArray(value)) {
-    for (const item of value) if (item === undefined || !isPlain(item, depth + 1)) return false
+    for (let i = 0; i < value.length; i++) {
+      if (value[i] === undefined || !isPlain(value[i], depth + 1)) return false
+    }
     return true
   }
   if (Object.getPrototypeOf(value) !== Object.prototype) return false

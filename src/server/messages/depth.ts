@@ -69,7 +69,10 @@ function isShallowJson (value: unknown, levels: number): boolean {
   }
   if (levels === 0) return false
   if (Array.isArray(value)) {
-    for (let i = 0; i < value.length; i++) if (!isShallowJson(value[i], levels - 1)) return false
+    for (let i = 0; i < value.length; i++) {
+      // V8 would allocate each fractional number that is passed to a function.
+      if (!Number.isFinite(value[i]) && !isShallowJson(value[i], levels - 1)) return false
+    }
     return true
   }
   for (const key in value) {
