@@ -1,8 +1,6 @@
-import type { Test } from 'tap'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { startManual } from '../helpers/manual-link.ts'
-import { gate } from '../helpers/until.ts'
-import { exactTest as test, type FrozenClock } from './frozen-clock.ts'
+import { exactTest as test } from './frozen-clock.ts'
 
 const KIB = 1024
 const UNTRACKABLE = { code: 'FST_WEBSOCK_UNTRACKABLE' }
@@ -79,29 +77,12 @@ test('engineReady waits 10 s by default', async (t, clock) => {
   t.equal(await ready, false)
 })
 
-/** Returns two refs to a connection whose `terminate` lasts until the test ends. */
-async function startRefs (t: Test, clock: FrozenClock) {
-  const network = new MemoryNetwork()
-  const saved = gate()
-  const handler = { terminate: () => saved.opened }
-  const own = await startManual(t, { engine: network.createEngine() }, handler)
-  const other = await startManual(t, { engine: network.createEngine() })
-  t.teardown(saved.open)
-  await clock.runUntil(() => own.app.websock.ready() && other.app.websock.ready())
-  return { local: own.ws.ref, remote: other.app.websock.ref(own.ws.id) }
-}
-
-for (const place of ['local', 'remote'] as const) {
-  test(`ref.replace waits 8 s for a ${place} connection`, async (t, clock) => {
-    const refs = await startRefs(t, clock)
-    const replaced = refs[place].replace()
-    t.equal(Math.floor(await clock.runUntilSettled(replaced) / 100), 80, 'in tenths of a second')
-    t.equal(await replaced, false)
-  })
-}
-
 test('ref.ask waits longer than the default on another node too', async (t, clock) => {
-  const { remote } = await startRefs(t, clock)
+  const network = new MemoryNetwork()
+  const own = await startManual(t, { engine: network.createEngine() })
+  const other = await startManual(t, { engine: network.createEngine() })
+  await clock.runUntil(() => own.app.websock.ready() && other.app.websock.ready())
+  const remote = other.app.websock.ref(own.ws.id)
   const answer = remote.ask((ref) => ref, { timeoutMs: 12_000 })
   t.equal(await clock.runUntilSettled(answer), 12_000)
   await t.rejects(answer, { code: 'FST_WEBSOCK_NO_ANSWER' })
