@@ -5,7 +5,7 @@ export const CREATE_TABLE = `
   CREATE TABLE players (
     name text PRIMARY KEY,
     session text NOT NULL, -- the only session that may connect
-    newest text,           -- the address of the newest connection
+    newest text,           -- the address of the newest connection, until it has ended
     previous text,         -- the address of the connection that it replaces
     writer text,           -- the address of the only connection that may save
     progress jsonb NOT NULL
@@ -47,6 +47,12 @@ export class PlayerStore {
       WHERE name = $1 AND session = $2
       RETURNING previous`, [name, session, address])
     return rows[0]
+  }
+
+  /** Call it after a connection's last save, so that the next one has nothing to replace. */
+  async unregister (name: string, address: string): Promise<void> {
+    await this.#db.query(
+      'UPDATE players SET newest = NULL WHERE name = $1 AND newest = $2', [name, address])
   }
 
   /** Loads the progress. From now on only the newest connection can save. */

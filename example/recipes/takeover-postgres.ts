@@ -66,8 +66,10 @@ export const takeoverPostgres: FastifyPluginAsyncTypebox<{ db: Pool }> = async (
         if (registered === undefined) {
           return ws.stop('normal', [4409, 'the session has ended'])
         }
-        if (registered.previous !== null) {
-          await app.websock.ref(registered.previous).replace()
+        const { previous } = registered
+        if (previous !== null && !await app.websock.ref(previous).replace()) {
+          // Rejecting the player would not bring the progress back from a node that has crashed.
+          ws.log.warn({ player: name }, 'Continuing from the last save, which may lack some steps')
         }
         return ws.ok({ name, progress: await players.takeOver(name) })
       },
@@ -76,6 +78,7 @@ export const takeoverPostgres: FastifyPluginAsyncTypebox<{ db: Pool }> = async (
         // There is no state if `init` has rejected the connection.
         if (state !== undefined) {
           await players.save(state.name, ws.id, state.progress)
+          await players.unregister(state.name, ws.id)
         }
       }
     }

@@ -82,6 +82,22 @@ void t.test('takeover: a laptop that wakes up does not replace the phone', { ski
   t.strictSame(server.logs, [])
 })
 
+void t.test('takeover: warns only if the last connection has not saved', { skip }, async (t) => {
+  const server = await startGame(t)
+  const countRegistered = async () =>
+    (await server.db.query('SELECT FROM players WHERE newest IS NOT NULL')).rowCount
+  const laptop = await play(t, server)
+  await act(laptop, 'walk')
+  laptop.close()
+  await until(async () => await countRegistered() === 0)
+  t.strictSame(await act(await play(t, server), 'walk'), { steps: 2, coins: 10 })
+  t.strictSame(server.logs, [])
+
+  await server.db.query("UPDATE players SET newest = 'crashed-node.1'")
+  t.strictSame(await act(await play(t, server), 'walk'), { steps: 2, coins: 10 })
+  t.hasStrict(server.logs, [{ level: 40, player: 'ann' }])
+})
+
 void t.test('takeover: charges a retried payment once', { skip }, async (t) => {
   const server = await startGame(t)
   await act(await play(t, server), 'pay', { ref: 'a' })
