@@ -8,8 +8,11 @@ import { procedure, start } from '../procedures/server.ts'
 
 const KEY_LENGTH = 200_000
 const DEPTH = 250
-/** A copy of the key for each level would be `DEPTH` times its length. */
-const MAX_BYTES = 50 * KEY_LENGTH
+/**
+ * Each of the 50 issues of a reply may copy the key once. A copy for each level would be `DEPTH`
+ * times its length.
+ */
+const MAX_BYTES = 100 * KEY_LENGTH
 
 const Texts = Type.Union([Type.String(), Type.Record(Type.String(), Type.Ref('Texts'))])
 const Translations = Type.Object({ texts: Type.Cyclic({ Texts }, 'Texts') })
