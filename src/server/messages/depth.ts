@@ -59,8 +59,8 @@ function * checkEach (
 }
 
 /**
- * The fast path, which allocates nothing. Returns false as soon as it finds more than `levels`
- * levels, and throws for an infinite number that it meets before.
+ * The fast path. Returns false as soon as it finds more than `levels` levels, and throws for an
+ * infinite number that it meets before.
  */
 function isShallowJson (value: unknown, levels: number): boolean {
   if (typeof value !== 'object' || value === null) {
@@ -75,7 +75,8 @@ function isShallowJson (value: unknown, levels: number): boolean {
     }
     return true
   }
-  for (const key in value) {
+  // With `for...in`, Node 24 deoptimizes this function again for each message with integer keys.
+  for (const key of Object.keys(value)) {
     const field = (value as Record<string, unknown>)[key]
     if (typeof field !== 'string' && !isShallowJson(field, levels - 1)) return false
   }
