@@ -7,7 +7,7 @@ import { findSecondaryServers, ownsServer } from '../workarounds/servers.ts'
  * closes. It listens to the servers, because a hook would miss a request that is still in an
  * earlier hook.
  */
-export class MailboxCalls {
+export class RunningRequests {
   /** One for each server that has not closed. */
   readonly #counters = new Map<Server, { requests: number }>()
   readonly #app: { readonly isReplaced: boolean }
