@@ -123,6 +123,17 @@ test('ends when its own app closes', async (t, clock) => {
   t.equal(await replaced, false)
 })
 
+test('does not wait for a hung terminate after its node has closed', async (t, clock) => {
+  const { app, ws } = await startManual(t, PATIENT, { terminate: hang })
+  const ref = app.websock.ref(ws.id)
+  const replaced = ref.replace()
+  await clock.advance(1_000)
+  await clock.runUntilSettled(app.close())
+  t.equal(await clock.runUntilSettled(replaced), 0)
+  t.equal(await replaced, false)
+  t.equal(await clock.runUntilSettled(ref.replace()), 0, 'nor does a later call')
+})
+
 for (const nodeCount of [1, 2]) {
   test(`no retry after initTimeoutMs loads a stale state (${nodeCount})`, async (t, clock) => {
     const store = { address: '', count: 0 }
