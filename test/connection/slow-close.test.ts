@@ -2,6 +2,8 @@ import type { Test } from 'tap'
 import type { WebsockOptions } from '../../src/index.ts'
 import { connectManually, startManual, type ManualClient } from '../helpers/manual-link.ts'
 import { closeFrame, frame, text } from '../helpers/raw.ts'
+import { startServer } from '../helpers/server.ts'
+import { storeRoute } from '../helpers/store-route.ts'
 import { RawConnection, startPolling, textsOf } from '../polling/helpers.ts'
 import { exactTest as test } from '../pubsub/frozen-clock.ts'
 
@@ -43,6 +45,23 @@ test('a dead client is released, and its close is logged as unconfirmed', async 
   t.hasStrict(findEntry(), { type: 'normal', code: 4000, closeUnconfirmed: true })
   t.hasStrict(countTimeouts(), { close: 1, dead: 0 })
   t.strictSame(logs.filter(({ level }) => level > 30), [])
+})
+
+test('calls and joins are counted as ended before the client answers', async (t, clock) => {
+  const { app } = await startServer(t, (app) => { app.get('/', storeRoute) })
+  const client = await connectManually(t, app)
+  const join = { $call: 'watch', kind: 'join', ref: 1, input: { aisle: 'tea' } }
+  await client.send(text(JSON.stringify(join)))
+  await client.send(text(JSON.stringify({ $call: 'quit', ref: 2 })))
+  const getStats = () => app.websock.stats().routes['/']
+  const expected = {
+    joins: { watch: { active: 0, ended: { closed: 1 } } },
+    requests: { quit: { unanswered: 1 } },
+    procedures: { quit: { active: 0, ms: 0 } }
+  }
+  t.hasStrict(getStats(), { ...expected, connections: { closing: 1 } })
+  await clock.runUntil(() => client.isDestroyed)
+  t.hasStrict(getStats(), { ...expected, connections: { closing: 0 } })
 })
 
 test('a client that is reset before it answers is logged as unconfirmed', async (t, clock) => {
