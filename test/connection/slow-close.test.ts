@@ -120,14 +120,29 @@ for (const options of [
 
 for (const limit of ['maxConnections', 'maxConnectionsPerKey']) {
   test(`a closing socket yields its slot in ${limit}`, async (t, clock) => {
-    const { app, client } = await startClosed(t, { [limit]: 1 })
+    const { app, client, findEntry, countTimeouts } = await startClosed(t, { [limit]: 1 })
     keepPinging(t, client)
-    await clock.advance(20_000)
+    await clock.advance(4_000)
     t.not((await connectManually(t, app)).status, 101)
-    t.equal(await clock.runUntil(() => client.isDestroyed), 5_000)
+    await clock.advance(20_000)
+    t.notOk(client.isDestroyed)
     t.equal((await connectManually(t, app)).status, 101)
+    t.ok(client.isDestroyed)
+    t.not((await connectManually(t, app)).status, 101)
+    t.hasStrict(findEntry(), { code: 4000, closeUnconfirmed: true })
+    t.hasStrict(countTimeouts(), { close: 1 })
   })
 }
+
+test('a closing socket does not yield its slot to another key', async (t, clock) => {
+  const { app, client } = await startClosed(t, {
+    maxConnectionsPerKey: { max: 1, key: ({ headers }) => String(headers['x-user']) }
+  })
+  await clock.advance(20_000)
+  t.equal((await connectManually(t, app, { 'x-user': 'bob' })).status, 101)
+  t.equal((await connectManually(t, app, { 'x-user': 'bob' })).status, 429)
+  t.notOk(client.isDestroyed)
+})
 
 test('a closing socket delays app.close() by at most 5 s', async (t, clock) => {
   const { app, client, findEntry } = await startClosed(t)

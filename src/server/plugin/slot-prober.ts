@@ -9,8 +9,7 @@ const ROUND_INTERVAL_MS = 1_000
 /**
  * Pings the connections that occupy a full connection limit, so that dead ones free their slots.
  * A client that has lost its network reconnects before the heartbeat has detected that its old
- * connection is dead, and would otherwise be locked out by that connection. A connection that is
- * already closing must free its slot even if its peer is alive.
+ * connection is dead, and would otherwise be locked out by that connection.
  */
 export class SlotProber {
   readonly #connections: () => Iterable<Connection>
@@ -36,9 +35,8 @@ export class SlotProber {
     const all = silent.get(undefined)
     for (const connection of this.#connections()) {
       const { ending, liveness, options: { key } } = connection
-      const group = key === undefined ? undefined : silent.get(key)
-      if (ending && (all ?? group) !== undefined) connection.transport.hurryClose()
       if (ending || liveness.isProbed || !canProbe(connection)) continue
+      const group = key === undefined ? undefined : silent.get(key)
       if (all !== undefined) insert(all, connection)
       if (group !== undefined) insert(group, connection)
     }
