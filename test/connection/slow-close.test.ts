@@ -71,11 +71,28 @@ test('a client that is reset before it answers is logged as unconfirmed', async 
   t.hasStrict(findEntry(), { code: 4000, closeUnconfirmed: true })
 })
 
-test('a client that pings and never answers is released after 10 minutes', async (t, clock) => {
-  const { client, findEntry } = await startClosed(t)
+for (const [kilobytes, limitMs] of [[0, 60_000], [100, 160_000], [900, 600_000]] as const) {
+  test(`pings delay a close after ${kilobytes} kB by ${limitMs} ms`, async (t, clock) => {
+    const { client, ws, logs } = await startManual(t, {}, {}, { level: 'info' })
+    keepPinging(t, client)
+    if (kilobytes > 0) ws.send(Buffer.alloc(kilobytes * 1000))
+    await clock.advance(1)
+    ws.close(4000)
+    t.equal(await clock.runUntil(() => client.isDestroyed, 700_000), limitMs)
+    t.hasStrict(logs.find(({ msg }) => msg === 'websocket closed'), { closeUnconfirmed: true })
+  })
+}
+
+test('a slow peer that pings does not keep its buffer after the close', async (t, clock) => {
+  const { client, reasons } = await startManual(t, {}, {
+    handleIn: (_message, _state, ws) => ws.push(Buffer.alloc(20_000_000))
+  })
+  client.stopReading()
+  await client.send(text('go'))
   keepPinging(t, client)
-  t.equal(await clock.runUntil(() => client.isDestroyed, 700_000), 600_000)
-  t.hasStrict(findEntry(), { closeUnconfirmed: true })
+  await clock.runUntil(() => reasons.length > 0)
+  t.hasStrict(reasons, [{ code: 1013 }])
+  t.equal(await clock.runUntil(() => client.isDestroyed, 700_000), 5_000)
 })
 
 test('a silent client that keeps reading receives everything', async (t, clock) => {
