@@ -2,7 +2,7 @@
 
 const { Slice } = require('../slice')
 const { PROTOCOLS, WINDOW } = require('./protocols')
-const { isReceipt, requestReceiptIfDue } = require('./receipts')
+const { isSignal, requestReceiptIfDue } = require('./receipts')
 const { readResponses } = require('./responses')
 
 const ORDER = { item: 'a pot of green tea', quantity: 3 }
@@ -122,7 +122,7 @@ function buildExchange (clients, protocol, fail) {
   for (const client of clients) {
     client.onEnd = (reason) => fail(new Error(reason))
     readResponses(client, protocol === 'http', (payload) => {
-      if (isReceipt(payload)) return
+      if (isSignal(payload)) return
       const exchange = pending.get(client)
       const part = exchange?.expected[exchange.count++]
       if (part === undefined || !payload.includes(part)) {

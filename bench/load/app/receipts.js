@@ -2,16 +2,20 @@
 
 const { maskedFrame } = require('../frames')
 
-/** The query parameter with which this library's client asks for receipts, as it does by default. */
+/** The query parameter with which this library's client asks for receipts by default. */
 const RECEIPT_TOKEN = 'websock-handover=281029984852459r'
 const TOKEN_BYTES = Buffer.from(RECEIPT_TOKEN)
+/** A client with receipts gets a few of these before a large message. */
+const ANNOUNCEMENT = Buffer.from('\x80')
 const REQUEST = maskedFrame('text', TOKEN_BYTES)
 const REQUEST_INTERVAL_MS = 1000
 
 /** When each client has last requested a receipt. */
 const requestedAtMs = new WeakMap()
 
-function isReceipt (payload) {
+/** True for a receipt or an announcement, which is no response to a call. */
+function isSignal (payload) {
+  if (payload.length === ANNOUNCEMENT.length) return payload.equals(ANNOUNCEMENT)
   return payload[0] === TOKEN_BYTES[0] && payload.includes(TOKEN_BYTES)
 }
 
@@ -24,4 +28,4 @@ function requestReceiptIfDue (client) {
   client.write(REQUEST)
 }
 
-module.exports = { RECEIPT_TOKEN, isReceipt, requestReceiptIfDue }
+module.exports = { RECEIPT_TOKEN, isSignal, requestReceiptIfDue }
