@@ -1,5 +1,4 @@
 import { AsyncResource } from 'node:async_hooks'
-import { LeanSet } from '../maps.ts'
 import type { CallsOwner } from './owner.ts'
 
 type TimeSlice = CallsOwner['transport']['slice']
@@ -8,8 +7,8 @@ type TimeSlice = CallsOwner['transport']['slice']
 export class Slots {
   readonly #max: number
   readonly #slice: TimeSlice
-  readonly #running = new LeanSet<object>()
   readonly #waiting = new Map<object, () => void>()
+  #taken = 0
 
   constructor (max: number, slice: TimeSlice) {
     this.#max = max
@@ -17,11 +16,11 @@ export class Slots {
   }
 
   /** Also true while a free slot waits for its turn, so that no call overtakes another. */
-  get isFull (): boolean { return this.#running.size >= this.#max || this.#waiting.size > 0 }
+  get isFull (): boolean { return this.#taken >= this.#max || this.#waiting.size > 0 }
 
   get waiting (): object[] { return [...this.#waiting.keys()] }
 
-  take (call: object): void { this.#running.add(call) }
+  take (): void { this.#taken++ }
 
   /** Calls `start` when the call has got a slot. */
   wait (call: object, start: () => void): void {
@@ -32,8 +31,9 @@ export class Slots {
   /** Returns true if the call was waiting. Its `start` is forgotten. */
   stopWaiting (call: object): boolean { return this.#waiting.delete(call) }
 
-  release (call: object): void {
-    if (!this.#running.delete(call)) return
+  /** Call it once for each slot: after `take`, or after the `start` of `wait` was called. */
+  release (): void {
+    this.#taken--
     this.#slice.measure()
     if (this.#waiting.size > 0) this.#startSoon()
   }
@@ -48,10 +48,10 @@ export class Slots {
 
   #startFirst (): void {
     const [first] = this.#waiting
-    if (first === undefined || this.#running.size >= this.#max) return
+    if (first === undefined || this.#taken >= this.#max) return
     const [next, start] = first
     this.stopWaiting(next)
-    this.#running.add(next)
+    this.take()
     start()
     this.#slice.measure()
   }
