@@ -1,15 +1,16 @@
-import type { CloseFrame } from '../handler/result.ts'
-import type { ConnectionCore } from './core.ts'
-import type { PendingQuestions } from './pending-questions.ts'
-import type { Receipts } from './receipts.ts'
-import type { Tasks } from './tasks.ts'
+import type { CloseFrame } from '../../handler/result.ts'
+import type { Calls } from '../calls.ts'
+import type { ConnectionCore } from '../core.ts'
+import type { PendingQuestions } from '../pending-questions.ts'
+import type { Receipts } from '../receipts.ts'
+import type { Tasks } from '../tasks.ts'
 import type { WorkTimeout } from './work-timeout.ts'
 
 export interface FinishingOwner extends ConnectionCore {
   readonly receipts: Receipts | undefined
   readonly delivered: number
   readonly messagesRead: number
-  readonly waitingMutations: number
+  readonly startedCalls: Calls | undefined
   readonly closeFrame: CloseFrame
   readonly tasks: Tasks
   readonly questions: PendingQuestions
@@ -20,13 +21,13 @@ export interface FinishingOwner extends ConnectionCore {
 
 /**
  * The phase `draining` of a route with `shutdownMessages: 'finish'`. The mailbox stays open, so
- * this decides when the close frame is sent, and whether more messages can follow. `Termination`
- * owns the phase and its time limit.
+ * this decides when the close frame is sent, and whether more messages can follow.
  */
 export class Finishing {
   /** Whether items were delivered before the latest check, and more are queued. */
   isDelivering = false
   readonly #connection: FinishingOwner
+  readonly #timeout: WorkTimeout
   /** Whether half of the time limit has passed. */
   #isLate = false
   /** While it is late and only infos are left, the value of `delivered` after those infos. */
@@ -35,9 +36,13 @@ export class Finishing {
   #begunAtLastCheck: number
   #deliveredAtLastCheck = 0
 
-  constructor (connection: FinishingOwner) {
+  constructor (connection: FinishingOwner, timeout: WorkTimeout) {
     this.#connection = connection
+    this.#timeout = timeout
     this.#begunAtLastCheck = this.#messagesBegun
+    // Infos keep their place, because one may revoke the access of the messages behind it.
+    connection.mailbox.moveToFront(({ callback }) => callback === 'handleDrain')
+    connection.tasks.noteEarlyCalls()
   }
 
   /** False for a client that gets receipts: what crosses the close frame goes back to it. */
@@ -64,48 +69,47 @@ export class Finishing {
     return isSilent && this.#closeSentAt !== undefined ? loop.now() - this.#closeSentAt : 0
   }
 
-  start (): void {
-    const { mailbox, receipts, tasks } = this.#connection
-    // Infos keep their place, because one may revoke the access of the messages behind it.
-    mailbox.moveToFront(({ callback }) => callback === 'handleDrain')
-    tasks.noteEarlyCalls()
-    receipts?.shutdownBegan()
-  }
-
   /** Gives a new message or task as much time for its tasks and questions as earlier ones had. */
   workStarts (): void {
     const { askedQuestions, tasks, transport } = this.#connection
+    if (this.#timeout.hasStalled) this.renew()
     if (tasks.restartGracePeriod() && transport.queue.open) askedQuestions?.reopen()
   }
 
   /** Renews the time of a backlog that has advanced. A client cannot do that by itself. */
-  renew (timeout: WorkTimeout): void {
-    const { callbackRuns, mailbox, tasks, transport, waitingMutations } = this.#connection
-    const { delivered } = this.#connection
+  renew (): void {
+    const { callbackRuns, delivered, mailbox, tasks, transport } = this.#connection
+    const timeout = this.#timeout
     this.isDelivering = mailbox.length > 0 && delivered > this.#deliveredAtLastCheck
     this.#deliveredAtLastCheck = delivered
     const hasAdvanced = this.#messagesBegun > this.#begunAtLastCheck
-    const waits = mailbox.frames > 0 || waitingMutations > 0 || transport.mayHaveUnread
+    const waits = this.#messagesWaiting > 0 || transport.mayHaveUnread
     this.#begunAtLastCheck = this.#messagesBegun
     if (!hasAdvanced || !(callbackRuns || waits)) return
-    const { leftMs } = timeout
+    const { hasStalled, leftMs } = timeout
     timeout.advance()
+    timeout.restart()
     // The calls and tasks of the remaining messages need the time too.
-    if (timeout.leftMs > leftMs) tasks.startGracePeriod(timeout.leftMs)
+    if (hasStalled || timeout.leftMs > leftMs) tasks.startGracePeriod(timeout.leftMs)
   }
 
-  get #messagesBegun (): number {
-    const { mailbox, messagesRead, waitingMutations } = this.#connection
-    return messagesRead - mailbox.frames - waitingMutations
+  get #messagesBegun (): number { return this.#connection.messagesRead - this.#messagesWaiting }
+
+  get #messagesWaiting (): number {
+    const { mailbox, startedCalls } = this.#connection
+    return mailbox.frames + (startedCalls?.waitingMutations ?? 0)
   }
 
-  /** Called after each half of `terminateTimeoutMs`. */
-  halfTimePassed (): void {
-    // Only the close frame keeps the backlog from growing.
-    if (this.#isLate) return this.closeEarly(this.#connection.closeFrame)
-    this.#isLate = true
-    this.#connection.receipts?.shutdownIsLate()
-    this.#connection.workEnded()
+  /**
+   * Called after each half of `terminateTimeoutMs`. Only the close frame keeps a backlog from
+   * growing, but no reply can follow it. `awaitsOnlyReply` is true if there is no backlog to stop.
+   */
+  halfTimePassed (awaitsOnlyReply: boolean): void {
+    if (!this.#isLate) {
+      this.#isLate = true
+      this.#connection.receipts?.shutdownIsLate()
+      this.#connection.workEnded()
+    } else if (this.#connection.receipts !== undefined || !awaitsOnlyReply) this.closeEarly()
   }
 
   /** Called between callbacks, whenever the connection may have become idle. */
@@ -117,7 +121,7 @@ export class Finishing {
     this.#lastInfo = hasOnlyLateInfos ? this.#lastInfo ?? delivered + mailbox.length : undefined
     if (transport.queue.open && this.#isCloseFrameDue) {
       if (receipts?.hasPaused === false) receipts.askToPause()
-      else this.sendCloseFrame(this.#connection.closeFrame)
+      else this.sendCloseFrame()
     }
     if (this.#hasOnlyNewInfos && !this.expectsMessages) mailbox.seal()
   }
@@ -126,14 +130,14 @@ export class Finishing {
    * Stops a plain client, whose queued messages are still handled. After a final receipt they would
    * not be, so there the frame waits until it is due.
    */
-  closeEarly (frame: CloseFrame): void {
+  closeEarly (frame = this.#connection.closeFrame): void {
     const { receipts } = this.#connection
     if (receipts === undefined) this.sendCloseFrame(frame)
     else if (this.#isLate) receipts.shutdownIsLate()
   }
 
   /** Does nothing if one has been sent. A plain client's messages are still read and handled. */
-  sendCloseFrame ({ code, reason }: CloseFrame): void {
+  sendCloseFrame ({ code, reason } = this.#connection.closeFrame): void {
     const { io: { loop }, questions, receipts, transport } = this.#connection
     this.#closeSentAt ??= loop.now()
     receipts?.end({ code, reason })

@@ -1,0 +1,122 @@
+import type { Socket } from 'node:net'
+import type { Log } from '../../log.ts'
+import { QUEUED_OVERHEAD_BYTES } from '../../transport/backlog.ts'
+import type { Calls, Rejects } from '../calls.ts'
+import type { ConnectionCore } from '../core.ts'
+import type { ConnectionItem } from '../dispatch.ts'
+import { logDroppedBacklog, type DropCause } from '../log.ts'
+import type { ConnectionOptions } from '../ports.ts'
+import type { Receipts } from '../receipts.ts'
+import type { CountedBacklog } from './backlogs.ts'
+
+/** A generous estimate of a connection's own memory, with its request. */
+const CONNECTION_BYTES = 16 * 1024
+
+export interface BacklogOwner extends ConnectionCore {
+  readonly options: ConnectionOptions
+  readonly getLog: Log
+  readonly receipts: Receipts | undefined
+  readonly startedCalls: Calls | undefined
+  readonly rejects: Rejects
+  readonly hasState: boolean
+  readonly holdsMessage: boolean
+  messagesUnhandled: number
+  itemDiscarded (item: ConnectionItem): void
+}
+
+/**
+ * The messages of a client that have yet to reach their handler: in the mailbox, in validation or
+ * `guard`, or waiting for the slot of a `concurrent` mutation.
+ */
+export class Backlog implements CountedBacklog {
+  /** Set once a shutdown or a limit has dropped a message. `ref.replace` then gives false. */
+  isCutShort = false
+  readonly key: string
+  readonly #connection: BacklogOwner
+  readonly #onEvicted: () => void
+
+  constructor (connection: BacklogOwner, onEvicted: () => void) {
+    const { key, socket } = connection.options
+    this.key = key ?? (socket as Partial<Socket>).remoteAddress ?? ''
+    this.#connection = connection
+    this.#onEvicted = onEvicted
+  }
+
+  /** Whether a message still may reach its handler. One that goes back to its client does not. */
+  get exists (): boolean {
+    const { holdsMessage, mailbox, receipts, rejects } = this.#connection
+    if (mailbox.dropped || rejects !== 'nothing') return false
+    if (holdsMessage || this.#waitingMutations > 0) return true
+    if (receipts?.isHolding !== true) return mailbox.frames > 0
+    return mailbox.count(({ frame }) => frame !== undefined && receipts.admits(frame)) > 0
+  }
+
+  /** Whether `init` or `guard` has yet to accept one of the messages. */
+  get awaitsCheck (): boolean {
+    const { hasState, route } = this.#connection
+    return (!hasState || route.firstCallback === 'guard') && this.exists
+  }
+
+  get #waitingMutations (): number { return this.#connection.startedCalls?.waitingMutations ?? 0 }
+
+  /**
+   * Closes the mailbox behind the client's last message. An earlier info or gap stays, because it
+   * may revoke the client's access. `handleDrain` does not: its stop must not cost a message.
+   */
+  keep (): void {
+    const { mailbox, route } = this.#connection
+    let messagesLeft = mailbox.count(({ callback }) => callback === route.firstCallback)
+    mailbox.retain(({ bytes, callback }) => {
+      if (callback === route.firstCallback) messagesLeft--
+      return bytes !== undefined || (messagesLeft > 0 && callback !== 'handleDrain')
+    })
+  }
+
+  /** Counts what is left towards the reserve of the app. */
+  reserve (): void {
+    const { mailbox: { bytes, frames }, route, startedCalls } = this.#connection
+    const messageBytes = bytes + frames * QUEUED_OVERHEAD_BYTES + (startedCalls?.inputBytes ?? 0)
+    route.backlogs.set(this, CONNECTION_BYTES + messageBytes)
+  }
+
+  unreserve (): void { this.#connection.route.backlogs.delete(this) }
+
+  evict (): void {
+    this.cut('memory')
+    this.#onEvicted()
+  }
+
+  /**
+   * Drops the messages although the app has not rejected them, and logs that. `held` is the number
+   * that have left the mailbox. Returns how many are lost.
+   */
+  cut (cause: DropCause, held = 0): number {
+    this.#connection.messagesUnhandled += held
+    const unhandled = held + this.drop()
+    this.isCutShort = true
+    if (unhandled > 0) logDroppedBacklog(this.#connection.getLog, cause, unhandled)
+    return unhandled
+  }
+
+  /** Call it before a shutdown, or an interrupted `init`, drops the messages. */
+  noteLoss (): void { this.isCutShort ||= this.#connection.mailbox.frames > 0 }
+
+  /** Drops the messages, and all other items except `handleDrain`. */
+  dropForShutdown (): void {
+    const connection = this.#connection
+    this.noteLoss()
+    const items = connection.mailbox.retain(({ callback }) => callback === 'handleDrain')
+    for (const item of items) connection.itemDiscarded(item)
+  }
+
+  /** Closes and empties the mailbox. Counts the messages that are lost, and returns how many. */
+  drop (): number {
+    const connection = this.#connection
+    const { mailbox, messagesUnhandled: before, receipts } = connection
+    // A mutation that has not started shares the fate of the mailbox.
+    if (!mailbox.dropped) connection.messagesUnhandled += this.#waitingMutations
+    const items = mailbox.close().concat(receipts?.takeHeld() ?? [])
+    for (const item of items) connection.itemDiscarded(item)
+    return connection.messagesUnhandled - before
+  }
+}

@@ -1,0 +1,93 @@
+import type { Closing } from '../../handler/ref.ts'
+import type { ObservedConnection } from '../../telemetry/telemetry.ts'
+import type { ConnectionCore } from '../core.ts'
+import type { ConnectionOptions } from '../ports.ts'
+
+export type DepartureOwner = ConnectionCore & ObservedConnection & {
+  readonly options: ConnectionOptions
+  releaseRevoker (): void
+}
+
+/**
+ * Takes an ending connection out of the app: out of the connection limits when its socket closes,
+ * and out of the registry when `terminate` has settled too. `ref.replace` waits for it.
+ */
+export class Departure {
+  readonly #connection: DepartureOwner
+  #isSlotFree = false
+  #isSocketClosed = false
+  #isSettled = false
+  /** Whether all the client's messages were handled. Undefined until `terminate` has finished. */
+  #outcome: boolean | undefined
+  #closing: Closing | undefined
+  #resolveOutcome: ((outcome: boolean) => void) | undefined
+  #resolveSettled: (() => void) | undefined
+
+  constructor (connection: DepartureOwner) {
+    this.#connection = connection
+  }
+
+  /** Whether `terminate` has finished, or a timeout has ended the wait for it. */
+  get isSettled (): boolean { return this.#isSettled }
+
+  /** What `ref.replace` waits for. */
+  get closing (): Closing {
+    this.#closing ??= {
+      outcome: new Promise((resolve) => {
+        if (this.#outcome !== undefined) resolve(this.#outcome)
+        else this.#resolveOutcome = resolve
+      }),
+      settled: new Promise((resolve) => {
+        if (this.#isSettled) resolve()
+        else this.#resolveSettled = resolve
+      })
+    }
+    return this.#closing
+  }
+
+  /** `terminate` has finished, or will never be called. */
+  finish (allMessagesHandled: boolean): void {
+    this.#outcome = allMessagesHandled
+    this.#resolveOutcome?.(allMessagesHandled)
+    this.settle()
+  }
+
+  /** Stops waiting for `terminate`. Only `ref.replace` waits beyond this point. */
+  settle (): void {
+    if (this.#isSettled) return
+    this.#isSettled = true
+    this.#resolveSettled?.()
+    this.#connection.releaseRevoker()
+    const { route: { topics }, id, telemetry } = this.#connection
+    // No reply can follow, and the socket may wait minutes for the client's close frame.
+    telemetry.requests.endUnfinished(id)
+    // The connection is about to leave the registry, but a later `replace` needs its outcome.
+    if (this.#outcome !== true) topics.remember(id, this.closing)
+    this.#reportIfGone()
+  }
+
+  /** Lets a full connection limit destroy the socket in favor of a new client. */
+  offerSlot (): void {
+    if (!this.#isSlotFree) this.#connection.route.onSlotOffered(this.#connection.options)
+  }
+
+  /** Takes the connection out of the connection limits, so that its client can open the next. */
+  freeSlot (): void {
+    if (this.#isSlotFree) return
+    this.#isSlotFree = true
+    this.#connection.route.onSocketClosed(this.#connection.options)
+  }
+
+  socketClosed (): void {
+    this.freeSlot()
+    this.#isSocketClosed = true
+    this.#reportIfGone()
+  }
+
+  #reportIfGone (): void {
+    if (!this.#isSettled || !this.#isSocketClosed) return
+    const { telemetry, route, options } = this.#connection
+    telemetry.connectionGone(this.#connection)
+    route.onGone(options)
+  }
+}

@@ -1,0 +1,24 @@
+import type { AsyncContext } from '../../async-context.ts'
+import type { SystemMessage } from '../../handler/events.ts'
+import type { TerminateReason } from '../../lifecycle.ts'
+import type { BacklogOwner } from './backlog.ts'
+import type { DepartureOwner } from './departure.ts'
+import type { FinishingOwner } from './finishing.ts'
+
+/** What ending a connection needs from it. `Connection` documents each member. */
+export interface EndingConnection extends Pick<AsyncContext, 'enter'> {
+  readonly running: string | undefined
+  readonly runsWrite: boolean
+  readonly hasRunningTasks: boolean
+  notify (message: SystemMessage): boolean
+  release (): void
+  endInput (): void
+  endTimers (): void
+  cancelTasks (): void
+  abortRunningCall (): void
+  callTerminate (reason: TerminateReason): unknown
+  report (error: unknown, callback: string): void
+}
+
+/** The same, with what the parts declare for themselves. */
+export type EndingOwner = EndingConnection & BacklogOwner & DepartureOwner & FinishingOwner

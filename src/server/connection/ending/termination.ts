@@ -1,0 +1,395 @@
+import { closeCodes } from '../../../wire/close-codes.ts'
+import { FST_WEBSOCK_CALLBACK_TIMEOUT, FST_WEBSOCK_INVALID_ADDRESS } from '../../errors.ts'
+import { StallAwareTimeout } from '../../event-loop.ts'
+import { isThenable } from '../../foreign-value.ts'
+import type { Closing } from '../../handler/ref.ts'
+import type { CloseFrame } from '../../handler/result.ts'
+import type { TerminateReason } from '../../lifecycle.ts'
+import type { Phase } from '../core.ts'
+import { logDroppedBacklog } from '../log.ts'
+import { Backlog } from './backlog.ts'
+import { CloseSignal } from './close-signal.ts'
+import { Departure } from './departure.ts'
+import { endings, NO_CLOSE_FRAME, type Ending } from './ending.ts'
+import type { Finishing } from './finishing.ts'
+import type { EndingOwner } from './owner.ts'
+import { Shutdown, type ShutdownOwner } from './shutdown.ts'
+import { WorkTimeout, type Work } from './work-timeout.ts'
+
+const BEFORE_TERMINATE =
+  '. `terminate` is called after it and cannot end it: listen to `ws.signal`'
+
+const OWN_ADDRESS = 'that of its own connection: this callback would wait for itself. ' +
+  'Replacing its own connection would deadlock; call ws.close() instead'
+
+/**
+ * Ends one connection, whatever the cause. It keeps or drops the backlog, aborts `ws.signal`, waits
+ * for the work, and calls `terminate` exactly once.
+ *
+ * The ways to end come first in this file, followed by the phases in their order. The README has
+ * the table of causes, and draws the transitions.
+ */
+export class Termination implements ShutdownOwner, Work {
+  /** Set if `terminate` has thrown or timed out. Only `drive` reads it. */
+  failure: { readonly error: unknown } | undefined
+  readonly #connection: EndingOwner
+  #phase: Phase = 'open'
+  /** Set by the first cause. Until the phase `closing` it is pending, at most for this tick. */
+  #ending: Ending | undefined
+  #timeout: WorkTimeout | undefined
+  #hadBacklog = false
+  /** Whether the close frame waits for the replies of the running writes. */
+  #awaitsReplies = false
+  /** True while a close by the server runs abort listeners, which may close again. */
+  #isReleasing = false
+  // Created lazily, because an open connection needs none of these parts.
+  #signal: CloseSignal | undefined
+  #backlog: Backlog | undefined
+  #shutdown: Shutdown | undefined
+  #departure: Departure | undefined
+
+  constructor (connection: EndingOwner) {
+    this.#connection = connection
+  }
+
+  get phase (): Phase { return this.#phase }
+  /** Whether the phase is `closing` or a later one. */
+  get ending (): boolean { return this.#phase !== 'open' && this.#phase !== 'draining' }
+  /** Whether a cause has decided the ending. */
+  get hasCause (): boolean { return this.#ending !== undefined }
+  /** The argument of `terminate`. Undefined before the phase `closing`. */
+  get reason (): TerminateReason | undefined {
+    return this.ending ? this.#ending?.reason : undefined
+  }
+
+  /** The close frame that was sent or received. While draining, the one that will be sent. */
+  get closeFrame (): CloseFrame {
+    return (this.#ending ?? this.#shutdown?.plan)?.frame ?? NO_CLOSE_FRAME
+  }
+
+  /** Whether the client receives nothing more, except for the replies of its running writes. */
+  get awaitsReplies (): boolean { return this.#awaitsReplies }
+  /** Whether messages of the client were waiting when it left. */
+  get hadBacklog (): boolean { return this.#hadBacklog }
+  get isSettled (): boolean { return this.#departure?.isSettled === true }
+  /** Defined in the phase `draining`, on a route with `shutdownMessages: 'finish'`. */
+  get finishing (): Finishing | undefined {
+    return this.#phase === 'draining' ? this.#shutdown?.finishing : undefined
+  }
+
+  get shutdown (): Shutdown { return (this.#shutdown ??= new Shutdown(this.#connection, this)) }
+  get departure (): Departure { return (this.#departure ??= new Departure(this.#connection)) }
+  get backlog (): Backlog {
+    return (this.#backlog ??= new Backlog(this.#connection, () => this.#backlogEvicted()))
+  }
+
+  get closeSignal (): CloseSignal { return (this.#signal ??= new CloseSignal()) }
+  get isAborted (): boolean { return this.#signal?.isAborted === true }
+  get isAbortVisible (): boolean { return this.#signal?.isAbortVisible === true }
+
+  /** Whether an error only says, through `ws.signal`, that the connection has closed. */
+  isAbortByClose (error: unknown): boolean {
+    return this.ending && this.closeSignal.hasCaused(error)
+  }
+
+  // ── ways to end that keep the backlog
+
+  /** Handles a close by the peer. Its queued messages are still delivered before `terminate`. */
+  peerEnded (cause: Ending): void {
+    if (this.ending) return this.#stopAwaitingReplies()
+    if (this.#ending !== undefined) return this.end(this.#ending)
+    // This is the response to the close frame of a shutdown, which stays the reason.
+    if (this.#connection.transport.isHalfClosed) return this.#connection.workEnded()
+    this.#ending = cause
+    this.backlog.keep()
+    this.#connection.release()
+    this.#connection.endInput()
+    // An abort listener may have closed the connection, which has then dropped the backlog.
+    if (!this.ending) this.#beginClosing()
+  }
+
+  /**
+   * Closes the connection as if its peer had, because the client has opened a new one. Throws
+   * if called from the connection's own callback.
+   */
+  replace (): Closing {
+    const { io: { loop }, limits: { terminateTimeoutMs }, mailbox } = this.#connection
+    if (mailbox.isInCallback) throw new FST_WEBSOCK_INVALID_ADDRESS(OWN_ADDRESS)
+    this.#replaceSoon(loop.now() + terminateTimeoutMs)
+    return this.departure.closing
+  }
+
+  /** Deferred, so that data that has arrived is read first and no callback runs in the caller. */
+  #replaceSoon (deadline: number): void {
+    const { io: { loop }, transport } = this.#connection
+    loop.atEndOfTurn({
+      endTurn: () => {
+        if (this.hasCause) this.#stopAwaitingReplies()
+        else if (transport.awaitsTurn && loop.now() < deadline) this.#replaceSoon(deadline)
+        else this.#replaceNow(endings.replaced())
+      }
+    })
+  }
+
+  #replaceNow (cause: Ending): void {
+    const { receipts, transport } = this.#connection
+    // A shutdown that finishes the messages goes on, or those that are unread would be lost.
+    if (this.finishing?.awaitsCloseFrame === true) return this.finishing.sendCloseFrame(cause.frame)
+    if (transport.awaitsTurn) this.backlog.isCutShort = true
+    receipts?.endAfterQueue()
+    // Send the close frame first: `peerEnded` may call `terminate`, which ends writing.
+    transport.close(cause.frame.code, cause.frame.reason)
+    receipts?.admitAll()
+    this.peerEnded(cause)
+  }
+
+  /** Leaves the backlog of a client that has left only `terminateTimeoutMs` from now. */
+  limitBacklog (): void { if (this.#phase === 'closing') this.#timeout?.limit() }
+
+  // ── ways to end that drop it
+
+  /** Drops the queued items, and sends the close frame. */
+  end (cause: Ending): void {
+    if (this.#isReleasing) return
+    const first = (this.#ending ??= cause)
+    // After a disconnect, the client may still read why its backlog has failed.
+    const { frame } = first.reason.type === 'remote' ? cause : first
+    const destroys = [cause.frame.code, frame.code].includes(closeCodes.abnormal)
+    const { receipts, transport } = this.#connection
+    this.#awaitsReplies = false
+    receipts?.end(destroys ? 'destroy' : frame)
+    this.#dropWork()
+    this.#connection.endInput()
+    if (destroys) transport.destroy()
+    else transport.close(frame.code, frame.reason)
+    if (!this.ending) this.#beginClosing()
+    else this.#endBacklog()
+  }
+
+  /**
+   * Decides the ending now, unless an earlier cause has, and closes at the end of the tick, so that
+   * no callback runs inside the caller. `prepare` runs just before that.
+   */
+  endSoon (cause: Ending, prepare?: () => void): void {
+    if (this.hasCause && !this.#awaitsReplies) return
+    this.#ending ??= cause
+    this.#connection.io.loop.atEndOfTick({
+      endTick: () => {
+        prepare?.()
+        if (!this.ending || this.#awaitsReplies) this.end(cause)
+      }
+    })
+  }
+
+  /** Like `end`, but the close frame waits until the running writes have been answered. */
+  endAfterWrites (cause: Ending): void {
+    if (this.#awaitsReplies) return
+    const { receipts, runsWrite, transport } = this.#connection
+    if (this.hasCause || !runsWrite || !transport.queue.open) return this.end(cause)
+    this.#ending = cause
+    this.#awaitsReplies = true
+    receipts?.beginEnd(cause.frame)
+    this.#dropWork()
+    this.#beginClosing()
+  }
+
+  #stopAwaitingReplies (): void {
+    if (this.#awaitsReplies && this.#ending !== undefined) this.end(this.#ending)
+  }
+
+  #dropWork (): void {
+    // `handleDrain` has stopped the connection, and its messages were still to be finished.
+    if (this.#shutdown?.plan?.reason.type === 'normal') this.backlog.noteLoss()
+    this.backlog.drop()
+    if (this.ending) return
+    this.#isReleasing = true
+    this.#connection.release()
+    this.#isReleasing = false
+  }
+
+  // ── phases `draining` and `closing`: waiting for the work
+
+  /** Enters the phase `draining`, whose work `Shutdown` describes. Returns its time limit. */
+  beginDraining (work: Work, drainLeftMs: number | undefined): WorkTimeout {
+    const { io: { loop }, limits } = this.#connection
+    this.#phase = 'draining'
+    return (this.#timeout = new WorkTimeout(loop, limits.terminateTimeoutMs, work, drainLeftMs))
+  }
+
+  #beginClosing (): void {
+    const connection = this.#connection
+    this.#phase = 'closing'
+    connection.telemetry.connectionEnds(connection)
+    connection.endTimers()
+    this.#hadBacklog = this.backlog.exists
+    // In the connection's async context, which its timers inherit.
+    connection.enter(this.#awaitWork, this, undefined)
+  }
+
+  /** If there is work, `terminate` waits for `advance` or for the timeout. */
+  #awaitWork (): void {
+    const { io: { loop }, limits, mailbox, running } = this.#connection
+    const hasWork = this.#hadBacklog || mailbox.busy || running !== undefined
+    this.#timeout?.stop()
+    this.#timeout = hasWork ? new WorkTimeout(loop, limits.terminateTimeoutMs, this) : undefined
+    // The abort would cost the messages that the client has sent before it left.
+    if (this.#hadBacklog) this.backlog.reserve()
+    else this.#abortSignal()
+    if (!hasWork) this.#terminate()
+  }
+
+  /** Called when a piece of work has ended, even while a callback is running. */
+  workEnded (): void {
+    if (!this.#connection.callbackRuns) this.advance()
+    else if (!this.#connection.runsWrite) this.#stopAwaitingReplies()
+  }
+
+  /** Called between callbacks, also if the next one has to wait. */
+  noteProgress (): void {
+    this.finishing?.advance()
+    if (this.#phase !== 'closing') return
+    this.#timeout?.advance()
+    if (!this.#connection.runsWrite) this.#stopAwaitingReplies()
+    if (this.backlog.exists) this.backlog.reserve()
+    else this.#endBacklog()
+  }
+
+  /** Called between callbacks. Moves on once no callback, task, question or item is left. */
+  advance (): void {
+    if (this.#phase === 'open') return
+    const connection = this.#connection
+    this.noteProgress()
+    if (connection.mailbox.length > 0 || connection.hasPendingQuestions) return
+    if (this.finishing?.expectsMessages === true) return
+    if (connection.hasRunningTasks) {
+      // A cancelled task may be listening to `ws.signal` instead of its own signal.
+      if (!this.ending && connection.tasks.awaitsCancelled) this.#abortSignal()
+      return
+    }
+    if (this.#phase === 'draining') this.shutdown.closeNow()
+    this.#startLastCleanups()
+    if (!connection.hasRunningTasks) this.#terminate()
+  }
+
+  /** Closing has ended the joins of procedures, whose cleanups precede `terminate`. */
+  #startLastCleanups (): void { void this.#connection.startedCalls?.startCleanups(true) }
+
+  /** The backlog has been handled or dropped. The remaining work is aborted, and gets its time. */
+  #endBacklog (): void {
+    this.backlog.unreserve()
+    if (!this.isAborted) this.#timeout?.restart()
+    this.#abortSignal()
+  }
+
+  #backlogEvicted (): void {
+    this.#connection.startedCalls?.dropWaiting()
+    this.#endBacklog()
+    this.workEnded()
+  }
+
+  /**
+   * Whatever blocks the work may be waiting for its signal. But a check that can see the abort
+   * admits nothing, so messages that have yet to pass one are better off without it.
+   */
+  abortStalledWork (): void {
+    this.#connection.abortRunningCall()
+    if (!this.backlog.awaitsCheck) this.#abortSignal()
+  }
+
+  #abortSignal (): void {
+    if (this.isAborted) return
+    const { closeSignal } = this
+    // In the connection's async context, because this runs user listeners.
+    this.#connection.enter(closeSignal.abort, closeSignal, undefined)
+    // Only the tasks that a backlog has started are not aborted yet.
+    if (this.#hadBacklog) this.#connection.cancelTasks()
+  }
+
+  wouldLose (): boolean {
+    if (this.#awaitsReplies || this.backlog.exists) return true
+    return this.reason?.type !== 'remote' && this.#shutdown?.awaitsWrite === true
+  }
+
+  onStall (): void { this.abortStalledWork() }
+
+  /**
+   * Stops sending to a slow peer that has half-closed the socket. It may still be reading, but
+   * waiting for it would keep its queued messages from being handled.
+   */
+  onWait (): void {
+    const { callbackRuns, mailbox, transport } = this.#connection
+    const isAwaitingDrain = !this.#awaitsReplies && mailbox.busy && !callbackRuns
+    if (isAwaitingDrain && transport.queue.overHighWaterMark) transport.endWriting()
+  }
+
+  onTimeout (wasAdvancing: boolean): void {
+    this.abandonWork(wasAdvancing && (this.backlog.exists || this.#connection.callbackRuns))
+  }
+
+  /** Stops waiting for the running callback or task, which is to blame unless a backlog is. */
+  abandonWork (hasBacklog: boolean): void {
+    this.#stopAwaitingReplies()
+    if (this.#phase !== 'closing') return
+    const connection = this.#connection
+    const { getLog, limits: { terminateTimeoutMs }, running } = connection
+    this.#timeout?.stop()
+    if (this.backlog.cut('time') === 0 && hasBacklog) logDroppedBacklog(getLog, 'time', 0)
+    connection.receipts?.answerGoodbye()
+    this.#endBacklog()
+    if (!hasBacklog && running !== undefined) {
+      const error = new FST_WEBSOCK_CALLBACK_TIMEOUT(running, terminateTimeoutMs, BEFORE_TERMINATE)
+      connection.report(error, running)
+    }
+    this.#startLastCleanups()
+    // If `init` is still running, `terminate` is called when it returns, but nothing waits for it.
+    if (connection.hasState) this.#terminate()
+    else this.departure.settle()
+  }
+
+  // ── phases `terminating` and `done`
+
+  /** Calls `terminate`. That needs a state, so it is skipped unless `init` has returned. */
+  #terminate (): void {
+    const connection = this.#connection
+    const { reason } = this
+    if (this.#phase !== 'closing' || reason === undefined) return
+    this.#phase = 'terminating'
+    this.#timeout?.stop()
+    connection.receipts?.answerGoodbye()
+    if (!connection.hasState) return this.#finish()
+    connection.mailbox.close()
+    // After the peer's FIN, the socket stayed writable for responses to its last messages.
+    if (reason.type === 'remote') connection.transport.endWriting()
+    try {
+      const running = connection.callTerminate(reason)
+      if (isThenable(running)) return this.#awaitTerminate(running)
+    } catch (error) {
+      this.#reportFailure(error)
+    }
+    this.#finish()
+  }
+
+  #awaitTerminate (running: PromiseLike<unknown>): void {
+    const { io: { loop }, limits: { terminateTimeoutMs } } = this.#connection
+    const report = (error: unknown): void => this.#reportFailure(error)
+    const timer = new StallAwareTimeout(loop, terminateTimeoutMs, () => {
+      report(new FST_WEBSOCK_CALLBACK_TIMEOUT('terminate', terminateTimeoutMs, ''))
+      this.departure.settle()
+    })
+    Promise.resolve(running).catch(report).finally(() => {
+      timer.stop()
+      this.#finish()
+    })
+  }
+
+  #reportFailure (error: unknown): void {
+    // As in the log, a `ws.ask` that the close has rejected is no failure.
+    if (this.#connection.askedQuestions?.isClosedError(error) !== true) this.failure ??= { error }
+    this.#connection.report(error, 'terminate')
+  }
+
+  #finish (): void {
+    this.#phase = 'done'
+    this.departure.finish(!this.backlog.isCutShort)
+  }
+}
