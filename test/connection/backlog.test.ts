@@ -50,15 +50,27 @@ test('a backlog that stalls gets the abort, and then goes on', async (t, clock) 
   })
 })
 
-test('a callback that ignores the abort has half of the timeout left', async (t, clock) => {
+test('a backlog outlasts a callback that ignores the abort', async (t, clock) => {
   const { leave, outcome } = await start(t, clock)
-  await leave('hang', 1)
+  await leave(50_000, 1_000)
   t.strictSame(await outcome(), {
-    events: ['5000: abort', '7500: terminate'],
-    logged: ['backlog', 'the running callback'],
-    unhandled: 1
+    events: ['5000: abort', '50000: saved', '51000: saved', '51000: terminate'],
+    logged: [],
+    unhandled: 0
   })
 })
+
+for (const [terminateTimeoutMs, limitMs] of [[5_000, 60_000], [200, 2_400]] as const) {
+  test(`a hung callback costs its backlog after ${limitMs} ms`, async (t, clock) => {
+    const { leave, outcome } = await start(t, clock, {}, { terminateTimeoutMs })
+    await leave('hang', 1)
+    t.strictSame(await outcome(), {
+      events: [`${terminateTimeoutMs}: abort`, `${limitMs}: terminate`],
+      logged: ['backlog', 'the running callback'],
+      unhandled: 1
+    })
+  })
+}
 
 const NOTICES: Record<string, (ws: any) => unknown> = {
   news: (ws) => ws.push('news'),
@@ -125,39 +137,33 @@ test('infos do not extend the time of a backlog', async (t, clock) => {
   t.strictSame([logged, unhandled], [['backlog'], 2])
 })
 
-const LIMITS: Record<string, (ws: any) => unknown> = {
-  'ref.close': (ws) => ws.ref.close(4403),
-  'ref.replace': (ws) => ws.ref.replace()
-}
+test('ref.close leaves a backlog one timeout, also if it is repeated', async (t, clock) => {
+  const { ws, leave, outcome } = await start(t, clock)
+  await leave(...repeat(100, 900))
+  await clock.advance(10_000)
+  ws.ref.close(4403)
+  await clock.advance(3_000)
+  ws.ref.close(4403)
+  const { events, logged, unhandled } = await outcome()
+  t.strictSame([events.at(-1), logged, unhandled], ['15000: terminate', ['backlog'], 83])
+})
 
-for (const [name, limit] of Object.entries(LIMITS)) {
-  test(`${name} leaves a backlog one timeout, also if it is repeated`, async (t, clock) => {
-    const { ws, leave, outcome } = await start(t, clock)
-    await leave(...repeat(100, 900))
-    await clock.advance(10_000)
-    limit(ws)
-    await clock.advance(3_000)
-    limit(ws)
-    const { events, logged, unhandled } = await outcome()
-    t.strictSame([events.at(-1), logged, unhandled], ['15000: terminate', ['backlog'], 83])
+test('after ref.close, a stall is aborted while there is time left', async (t, clock) => {
+  const { ws, leave, outcome } = await start(t, clock)
+  await leave('poll', 1_000)
+  ws.ref.close(4403)
+  t.strictSame((await outcome()).events, ['2500: abort', '3500: saved', '3500: terminate'])
+})
+
+for (const [count, isComplete] of [[50, true], [100, false]] as const) {
+  test(`ref.replace gives ${count} messages the time of a disconnect`, async (t, clock) => {
+    const { ws, send, outcome } = await start(t, clock, {}, { closeTimeoutMs: 5_000 })
+    await send(...repeat(count, 900))
+    const replaced = ws.ref.replace()
+    t.equal((await outcome()).events.at(-1), `${Math.min(count * 900, 60_000)}: terminate`)
+    t.equal(await replaced, isComplete)
   })
 }
-
-test('ref.replace leaves the backlog of an open connection one timeout', async (t, clock) => {
-  const { ws, send, outcome } = await start(t, clock, {}, { closeTimeoutMs: 5_000 })
-  await send(...repeat(100, 900))
-  const replaced = ws.ref.replace()
-  t.equal((await outcome()).events.at(-1), '5000: terminate')
-  t.equal(await replaced, false)
-})
-
-test('after ref.replace, a stall is aborted while there is time left', async (t, clock) => {
-  const { ws, send, outcome } = await start(t, clock)
-  await send('poll', 1_000)
-  const replaced = ws.ref.replace()
-  t.strictSame((await outcome()).events, ['2500: abort', '3500: saved', '3500: terminate'])
-  t.equal(await replaced, true)
-})
 
 test('ws.close drops a backlog, and aborts immediately', async (t, clock) => {
   const { ws, leave, outcome } = await start(t, clock)
@@ -212,11 +218,31 @@ for (const [name, handler] of Object.entries(GIVING_UP)) {
       const { ws, leave, outcome } = await start(t, clock, { ...handler, procedures: { save } })
       await leave(message, 1)
       t.strictSame(await outcome(), {
-        events: ['5000: abort', '5000: terminate'], logged: ['backlog'], unhandled: 2
+        events: ['60000: abort', '60000: terminate'],
+        logged: ['backlog', 'the running callback'],
+        unhandled: 2
       })
       t.equal(await ws.ref.replace(), false)
     })
   }
+}
+
+const STALLS: Record<string, [UntypedRoute['websocketHandler'], number]> = {
+  init: [{ init: () => work(9_000) }, 1_000],
+  guard: [{ guard: (message: unknown) => message === 1_000 ? work(9_000) : undefined }, 1_000],
+  'handleIn, behind a guard,': [{ guard () {} }, 10_000]
+}
+
+for (const [name, [handler, firstMs]] of Object.entries(STALLS)) {
+  test(`a stall of ${name} costs no message on a route that uses ws.signal`, async (t, clock) => {
+    const { leave, outcome } = await start(t, clock, handler)
+    await leave(firstMs, 1)
+    t.strictSame(await outcome(), {
+      events: ['10000: saved', '10001: saved', '10001: abort', '10001: terminate'],
+      logged: [],
+      unhandled: 0
+    })
+  })
 }
 
 test('an init that catches the rejection of its question admits the backlog', async (t, clock) => {

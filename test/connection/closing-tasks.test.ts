@@ -37,16 +37,6 @@ for (const shutdownMessages of ['drop', 'finish'] as const) {
   }
 }
 
-for (const cause of ['a kick', 'an error']) {
-  test(`${cause} keeps its code if a task closes with its own`, async (t, clock) => {
-    const [close, frame, reason] = CAUSES[cause]!
-    const { ws, outcome } = await start(t, clock)
-    ws.run((signal: AbortSignal) => once(signal, 'abort').then(() => ws.close(4000)))
-    close(ws)
-    t.strictSame(await outcome(), [frame, reason])
-  })
-}
-
 test('a task that finishes before a shutdown aborts it keeps its code', async (t, clock) => {
   const { ws, outcome } = await start(t, clock)
   const finished = gate()

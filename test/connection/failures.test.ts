@@ -254,7 +254,7 @@ void t.test('a failure after a disconnect is logged but keeps the close reason',
     })
     await until(() => trial.calls.length > 0)
     raw.socket.destroy()
-    await new Promise((resolve) => trial.ws?.signal.addEventListener('abort', resolve))
+    await until(() => trials.app.websock.connections.size === 0)
     t.strictSame(trial.terminated, [], 'terminate waits for it')
     fail()
     if (callback === 'init') await later(() => later(() => {}))

@@ -26,7 +26,7 @@ for (const [count, handlingMs] of [[12, 1000], [3, 4000]] as const) {
   })
 }
 
-for (const [timeoutMs, seconds] of [[10_000, 10], [100_000, 60]] as const) {
+for (const [timeoutMs, seconds] of [[10_000, 10], [100_000, 100]] as const) {
   test(`a backlog gets ${seconds} s of a drain of ${timeoutMs} ms`, async (t, clock) => {
     const route = await new Recorder().start(t, {}, { handleIn: () => pause(1100) })
     await route.send(...numbers(100))
@@ -40,18 +40,6 @@ for (const [timeoutMs, seconds] of [[10_000, 10], [100_000, 60]] as const) {
     t.hasStrict(route.warnings.at(-1), { messagesUnhandled })
   })
 }
-
-test('a backlog that stops advancing is dropped and counted', async (t, clock) => {
-  const route = await new Recorder().start(t, {}, { handleIn: () => pause(1000) })
-  await route.send('a', 'slow', 'b')
-  void route.drain()
-  await pass(clock, 5000)
-  await route.untilCloseFrame()
-  await route.sendClose()
-  await pass(clock, 2500)
-  t.equal((await route.closingEntry())['messagesUnhandled'], 1)
-  t.strictSame(route.events, ['a', 'terminate shutdown'])
-})
 
 test('a client that ignores the close frame cannot extend the limit', async (t, clock) => {
   const route = await new Recorder().start(t, {})

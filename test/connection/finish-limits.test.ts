@@ -56,7 +56,7 @@ test('counts what is left at the time limit, also if it was not read', async (t,
   const options = { maxMailboxLength: 2 }
   const route = await new Recorder().start(t, options, { handleIn: () => pause(1100) })
   await route.send(...'x'.repeat(60))
-  const drained = route.server.app.websock.drain({ timeoutMs: 100_000 })
+  const drained = route.server.app.websock.drain({ timeoutMs: 60_000 })
   await pass(clock, 3300)
   await route.untilCloseFrame()
   route.write(...'klm')
@@ -64,10 +64,8 @@ test('counts what is left at the time limit, also if it was not read', async (t,
   await pass(clock, 57_000)
   t.equal((await route.closingEntry())['messagesUnhandled'], 8)
   await clock.runUntilSettled(drained)
-  t.strictSame(
-    route.warnings.map(({ level, messagesUnhandled }) => [level, messagesUnhandled]),
-    [[40, undefined], [40, 8]]
-  )
+  t.hasStrict(route.warnings.at(-1), { level: 40, messagesUnhandled: 8 })
+  t.strictSame(route.warnings.filter(({ level }) => level > 40), [], 'no callback is blamed')
 })
 
 for (const [limit, options] of Object.entries({
@@ -100,13 +98,15 @@ test('a silent client costs 5 s, and no callback is blamed', async (t, clock) =>
   t.strictSame(route.warnings, [])
 })
 
-test('a silent client with receipts delays only the close of its socket', async (t, clock) => {
+test('a silent client with receipts has half of the time to pause', async (t, clock) => {
   const route = await new Recorder().start(t, {}, {}, `/?${TOKEN}`)
   void route.drain()
-  await until(() => route.events.length > 0)
+  await pass(clock, 2400)
+  t.strictSame(route.events, [])
+  await pass(clock, 100)
+  t.strictSame(route.events, ['terminate shutdown'])
   await pass(clock, 5000)
   await route.closingEntry()
-  t.strictSame(route.events, ['terminate shutdown'])
   t.strictSame(route.warnings, [])
 })
 

@@ -94,7 +94,7 @@ void t.test('replace() sends its close frame, and waits for messages in transit'
   await route.sendClose()
   route.release()
   t.equal(await replaced, true)
-  t.strictSame(route.events, ['slow', 'in transit', 'terminate shutdown'])
+  t.strictSame(route.events, ['slow', 'in transit', 'terminate remote'])
   t.strictSame(route.wire, ['close 1008 replaced'])
   await drained
 })
@@ -110,8 +110,7 @@ for (const [kind, token, handled] of [
     await turns()
     await route.send('in transit')
     route.release()
-    const pauses = token === ON_OPEN_TOKEN
-    if (pauses) await route.confirmPause()
+    await route.confirmPause(token)
     await route.untilCloseFrame()
     await route.send('crossing')
     await route.sendClose()
@@ -119,7 +118,7 @@ for (const [kind, token, handled] of [
     t.strictSame(route.wire, [
       receipt(token, { done: 0 }),
       ...handled.map((message) => `text got ${message}`),
-      ...pauses ? [receipt(token, { done: handled.length, pause: true })] : [],
+      receipt(token, { done: handled.length, pause: true }),
       receipt(token, { done: handled.length, begun: handled.length }),
       'close 1012'
     ])
@@ -147,12 +146,13 @@ void t.test('the rate limit exempts only two requests for a receipt in a row', a
   for (const [tokens, events] of [
     [[TOKEN, TOKEN], ['slow', 'a', 'terminate shutdown']],
     [[TOKEN, TOKEN, TOKEN], ['slow', 'terminate error']]
-  ] as const) {
+  ] as Array<[string[], string[]]>) {
     const route = await new Recorder().start(t, options, {}, `/?${TOKEN}`)
     await route.send('slow', 'a')
     const drained = route.drain()
     await route.send(...tokens)
     route.release()
+    if (events.includes('a')) await route.confirmPause(TOKEN)
     await route.untilCloseFrame()
     route.client.socket.end()
     await drained
@@ -171,7 +171,10 @@ void t.test('a compressed request and the close frame pass an empty bucket', asy
   await client.next()
   await client.ask('a')
   t.equal(await client.ask(TOKEN), `${TOKEN}{"done":1,"read":2}`)
-  await route.drain()
+  const drained = route.drain()
+  t.equal(await client.next(), `${TOKEN}{"done":1,"pause":true}`)
+  client.send(`${TOKEN}.`)
+  await drained
   t.strictSame(route.events.slice(1), ['a', 'terminate shutdown'])
 })
 
@@ -184,6 +187,8 @@ for (const [why, options] of Object.entries({
     await route.send('a')
     await route.send(TOKEN)
     const drained = route.drain()
+    const pauses = !('shutdownMessages' in options)
+    if (pauses) await route.confirmPause(TOKEN)
     await route.untilCloseFrame()
     await route.sendClose()
     await drained
@@ -191,6 +196,7 @@ for (const [why, options] of Object.entries({
       receipt(TOKEN, { done: 0 }),
       'text got a',
       receipt(TOKEN, { done: 1, read: 2 }),
+      ...pauses ? [receipt(TOKEN, { done: 1, pause: true })] : [],
       receipt(TOKEN, { done: 1, begun: 1 }),
       'close 1012'
     ])
@@ -222,6 +228,7 @@ for (const shutdownMessages of ['finish', 'drop'] as const) {
     const client = await connect(t, url(`/?name=ann&${TOKEN}`))
     t.equal(await client.next(), `${TOKEN}{"done":0}`)
     t.strictSame(await client.nextJson(), { name: 'ann' })
+    client.close()
     t.strictSame(logs, [])
   })
 }

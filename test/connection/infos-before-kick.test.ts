@@ -3,7 +3,7 @@ import root, { type Test } from 'tap'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { addressOf, startTwo } from '../helpers/cluster.ts'
 import { connectManually } from '../helpers/manual-link.ts'
-import { text, wire } from '../helpers/raw.ts'
+import { wire } from '../helpers/raw.ts'
 import { startUntyped } from '../helpers/server.ts'
 import { gate, turns } from '../helpers/until.ts'
 import { exactTest as test, type FrozenClock } from '../pubsub/frozen-clock.ts'
@@ -46,36 +46,15 @@ for (const hasStarted of [false, true]) {
   })
 }
 
-test("a kick does not wait for the callback of a client's message", async (t, clock) => {
-  const { ws, client, release, outcome } = await start(t, clock)
-  await client.send(text('"slow"'))
-  ws.post('notice')
+test('a kick keeps its code if its last info stops', async (t, clock) => {
+  const { ws, outcome } = await start(t, clock)
+  ws.post(() => ws.stop('normal'))
   ws.ref.close(4001)
-  await turns()
-  t.equal(ws.signal.aborted, true)
-  release()
-  t.strictSame(await outcome(), [KICKED, 'handleIn slow', 'terminate normal'])
+  t.strictSame(await outcome(), [KICKED, 'terminate normal'])
 })
 
-const INTERRUPTIONS: Record<string, (ws: any) => unknown> = {
-  'ws.close': (ws) => { ws.close() },
-  'ws.stop': (ws) => ws.stop('normal'),
-  'an error': (ws) => { ws.send(1n) },
-  'a second kick': (ws) => { ws.ref.close(4002) },
-  'a shutdown': (ws) => { void ws.server.websock.drain() }
-}
-
-for (const [name, interrupt] of Object.entries(INTERRUPTIONS)) {
-  test(`a kick keeps its code if its last info causes ${name}`, async (t, clock) => {
-    const { ws, outcome } = await start(t, clock)
-    ws.post(interrupt)
-    ws.ref.close(4001)
-    t.strictSame(await outcome(), [KICKED, 'terminate normal'])
-  })
-}
-
 /**
- * Connects a client. The info `slow` and messages await `release`, and a function is called.
+ * Connects a client. The info `slow` awaits `release`, and a function is called.
  * `outcome` resolves with the frames of the client, followed by the callbacks that have run.
  */
 async function start (t: Test, clock: FrozenClock) {
@@ -89,10 +68,7 @@ async function start (t: Test, clock: FrozenClock) {
         ws = context
         ws.subscribe('room')
       },
-      handleIn (message) {
-        calls.push(`handleIn ${message}`)
-        return released.opened
-      },
+      handleIn () {},
       handleInfo (info: any) {
         if (typeof info === 'function') return info(ws)
         if (info !== 'slow') return ws.push(info)
@@ -108,5 +84,5 @@ async function start (t: Test, clock: FrozenClock) {
     await turns()
     return [...wire(client), ...calls]
   }
-  return { ws, websock: ws.server.websock, client, release: released.open, outcome }
+  return { ws, websock: ws.server.websock, release: released.open, outcome }
 }

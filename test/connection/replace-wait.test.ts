@@ -44,7 +44,7 @@ for (const place of ['local', 'remote'] as const) {
   })
 
   for (const callback of ['init', 'terminate']) {
-    for (const [terminateTimeoutMs, seconds] of [[100, 8], [undefined, 8], [20_000, 53]]) {
+    for (const [terminateTimeoutMs, seconds] of [[100, 8], [undefined, 8], [20_000, 20]]) {
       const title = `${callback} of a ${place} connection (${terminateTimeoutMs ?? 'default'})`
       test(`gives up on the hung ${title}`, async (t, clock) => {
         const options = terminateTimeoutMs === undefined ? {} : { terminateTimeoutMs }
@@ -56,10 +56,17 @@ for (const place of ['local', 'remote'] as const) {
     }
   }
 
-  test(`a hung message does not add to a hung terminate (${place})`, async (t, clock) => {
+  test(`a hung message and a hung terminate each get their timeout (${place})`, async (t, clock) => {
     const { local, replace } = await start(t, clock, { handleIn: hang, terminate: hang })
     await local.client.send(text('work'))
-    t.strictSame(await replace(place), [8, false])
+    t.strictSame(await replace(place), [10, false])
+  })
+
+  test(`waits for the backlog of a ${place} connection through a stall`, async (t, clock) => {
+    const durationsMs = [40_000, 1_000]
+    const { local, replace } = await start(t, clock, { handleIn: () => work(durationsMs.shift()!) })
+    await local.client.send(text('stalls'), text('follows'))
+    t.strictSame(await replace(place), [41, true])
   })
 
   test(`waits for an overdue terminate of a ${place} connection`, async (t, clock) => {

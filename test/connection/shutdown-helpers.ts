@@ -82,10 +82,10 @@ export class Recorder {
     await until(() => this.stats?.bytesReceived !== before)
   }
 
-  /** Waits until the server asks a client with `ON_OPEN_TOKEN` to pause, and confirms that. */
-  async confirmPause (): Promise<void> {
+  /** Waits until the server asks a client with receipts to pause, and confirms that. */
+  async confirmPause (token = ON_OPEN_TOKEN): Promise<void> {
     await until(() => this.wire.some((frame) => frame.includes('"pause"')))
-    this.write(`${ON_OPEN_TOKEN}.`)
+    this.write(`${token}.`)
   }
 
   drain (): Promise<number> { return this.server.app.websock.drain() }

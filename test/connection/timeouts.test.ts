@@ -57,25 +57,26 @@ const TIMEOUTS: Record<string, Timeout> = {
       return () => reasons.length > 0
     }
   },
-  'a callback during a drain': {
+  'a callback that saves nothing during a drain': {
     option: 'terminateTimeoutMs',
     defaultMs: 5_000,
     async start (t, options) {
-      const { app, client } = await startManual(t, options, { handleIn: hang })
-      await client.send(text('work'))
+      const { app, client, reasons, ws } = await startManual(t, options, { handleInfo: hang })
+      ws.post('poll' as never)
+      await turns()
       void app.websock.drain({ timeoutMs: DAY_MS })
-      return () => client.closeCode === 1012
+      return () => client.closeCode === 1012 && reasons.length > 0
     }
   },
-  "a callback during a drain with 'finish'": {
+  "a write during a drain with 'drop'": {
     option: 'terminateTimeoutMs',
     defaultMs: 5_000,
     async start (t, options) {
       const { app, client, reasons } =
-        await startManual(t, options, { handleIn: hang })
+        await startManual(t, { ...options, shutdownMessages: 'drop' }, { handleIn: hang })
       await client.send(text('work'))
       void app.websock.drain({ timeoutMs: DAY_MS })
-      return () => reasons.length > 0
+      return () => client.closeCode === 1012 && reasons.length > 0
     }
   },
   terminate: {

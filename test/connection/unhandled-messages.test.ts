@@ -172,14 +172,14 @@ test('a backlog that outlasts its time is not blamed on a callback', async (t, c
   t.strictSame(route.events, [...'abcde', 'terminate remote'])
   t.equal(entry['messagesUnhandled'], 4)
   t.equal(route.warnings.length, 1)
-  t.match(route.warnings[0], { level: 40, messagesUnhandled: 4, msg: /`terminateTimeoutMs`/ })
+  t.match(route.warnings[0], { level: 40, messagesUnhandled: 4, msg: /not all handled in time/ })
 })
 
 test('a callback that hangs is still blamed, and its backlog is counted', async (t, clock) => {
   const route = await new Recorder().start(t, {}, { handleIn: () => pause(900) })
   await route.send('a', 'slow', 'b')
   await route.sendClose()
-  await pass(clock, 8500)
+  await pass(clock, 60_000)
   await route.closingEntry()
   t.strictSame(
     route.warnings.map((entry) => entry.err?.code ?? entry['messagesUnhandled']),

@@ -130,19 +130,19 @@ export class Finishing {
    * Stops a plain client, whose queued messages are still handled. After a final receipt they would
    * not be, so there the frame waits until it is due.
    */
-  closeEarly (frame = this.#connection.closeFrame): void {
+  closeEarly (): void {
     const { receipts } = this.#connection
-    if (receipts === undefined) this.sendCloseFrame(frame)
+    if (receipts === undefined) this.sendCloseFrame()
     else if (this.#isLate) receipts.shutdownIsLate()
   }
 
   /** Does nothing if one has been sent. A plain client's messages are still read and handled. */
-  sendCloseFrame ({ code, reason } = this.#connection.closeFrame): void {
-    const { io: { loop }, questions, receipts, transport } = this.#connection
+  sendCloseFrame (): void {
+    const { closeFrame, io: { loop }, questions, receipts, transport } = this.#connection
     this.#closeSentAt ??= loop.now()
-    receipts?.end({ code, reason })
+    receipts?.end(closeFrame)
     questions.end()
-    transport.halfClose(code, reason)
+    transport.halfClose(closeFrame.code, closeFrame.reason)
   }
 
   /** A task that has not been cancelled may still post the result of a message. */

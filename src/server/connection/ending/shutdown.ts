@@ -83,12 +83,17 @@ export class Shutdown implements Work {
    * `handleDrain` may have overtaken.
    */
   stop (frame: CloseFrame): void {
-    const { closeFrame, phase, transport } = this.#connection
-    const plan = endings.app(transport.queue.open || phase === 'open' ? frame : closeFrame)
+    const plan = endings.app(frame)
     // The drain calls `handleDrain` before it reaches the batch of this connection.
-    if (phase === 'open') this.#beginDraining(plan, undefined)
-    else this.plan = plan
-    this.finishing?.closeEarly(frame)
+    if (this.#connection.phase === 'open') this.#beginDraining(plan, undefined)
+    this.replacePlan(plan)
+  }
+
+  /** Ends with another cause, but still finishes the messages. A close frame that is sent stays. */
+  replacePlan ({ reason, frame }: Ending): void {
+    const { closeFrame, transport } = this.#connection
+    this.plan = { reason, frame: transport.queue.open ? frame : closeFrame }
+    this.finishing?.closeEarly()
   }
 
   /** Closes without waiting for running work. A shutdown that has begun keeps its close frame. */

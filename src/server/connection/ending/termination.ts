@@ -134,7 +134,7 @@ export class Termination implements ShutdownOwner, Work {
   #replaceNow (cause: Ending): void {
     const { receipts, transport } = this.#connection
     // A shutdown that finishes the messages goes on, or those that are unread would be lost.
-    if (this.finishing?.awaitsCloseFrame === true) return this.finishing.sendCloseFrame(cause.frame)
+    if (this.finishing?.awaitsCloseFrame === true) return this.shutdown.replacePlan(cause)
     if (transport.awaitsTurn) this.backlog.isCutShort = true
     receipts?.endAfterQueue()
     // Send the close frame first: `peerEnded` may call `terminate`, which ends writing.
