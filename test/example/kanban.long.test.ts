@@ -189,8 +189,6 @@ void t.test('the kanban board', { skip, timeout: 280_000 }, async (t) => {
     await bob.shows(t, '.placeholder p', ['You are not a member of this board'])
 
     await ann.button('Add Bob Lindqvist').click()
-    await ann.button('Remove Bob Lindqvist').waitFor()
-    await bob.button('Try again').click()
     await ann.shows(t, '.presence li', ['AO', 'BL'])
     await ann.closeDialog()
   })
@@ -249,6 +247,7 @@ void t.test('an unsent comment is not sent in the name of the next user', { skip
   await tab.shows(t, '.board > .notice', STALE)
   await tab.comment('I quit')
   await tab.closeDialog()
+  tab.page.once('dialog', (confirmation) => confirmation.accept())
   await tab.button('Log out').click()
 
   tab.network.reconnect()

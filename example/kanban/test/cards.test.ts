@@ -36,6 +36,17 @@ void t.test('rejects a stale edit, and sends the current card', async (t) => {
   t.equal((await bob.cards.update({ ...edit, version: current.version })).version, 3)
 })
 
+void t.test('a repeated edit succeeds, unless somebody has edited the card since', async (t) => {
+  const { ann, bob } = await setUp(t)
+  const edit = { ...CARD, version: 1, fields: FIELDS }
+  const saved = await bob.cards.update(edit, { ref: 'form' })
+  t.strictSame(await bob.cards.update(edit, { ref: 'form' }), saved)
+  await t.rejects(ann.cards.update(edit, { ref: 'form' }), { code: 'CONFLICT' })
+
+  await ann.cards.update({ ...edit, version: saved.version })
+  await t.rejects(bob.cards.update(edit, { ref: 'form' }), { code: 'CONFLICT' })
+})
+
 void t.test('only the holder of its lock can edit or delete a card', async (t) => {
   const { store, ann, bob } = await setUp(t)
   await store.lockCard(CARD, { user: 'bob', tab: 'first' })

@@ -13,6 +13,9 @@ export function App ({ restoredSession }: { restoredSession: Session | undefined
   }
 
   const handleLogout = (): void => {
+    if (session.drafts.hasText() && !confirm('Discard your drafts and log out?')) {
+      return
+    }
     logOut(session)
     setSession(undefined)
   }

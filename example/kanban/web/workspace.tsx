@@ -3,19 +3,14 @@ import { queryOf } from 'fastify-websock/client'
 import { useStatus } from 'fastify-websock/react'
 import { useEffect, useSyncExternalStore } from 'react'
 import { BoardPage } from './features/board.tsx'
+import { ConnectionStatus } from './features/connection-status.tsx'
+import { DraftList } from './features/draft-list.tsx'
 import { Overview } from './features/overview.tsx'
 import { useSession } from './session.ts'
 import { Avatar } from './ui/avatar.tsx'
 import { describeError } from './ui/errors.tsx'
 import { Brand } from './ui/icon.tsx'
 import { Placeholder } from './ui/placeholder.tsx'
-
-const STATUS_TEXTS = {
-  connecting: 'Connecting',
-  open: 'Online',
-  waiting: 'Offline',
-  closed: 'Logged out'
-}
 
 /** The header with the user's boards, and the board that the URL names. */
 export function Workspace ({ onLogout }: { onLogout: () => void }) {
@@ -47,10 +42,11 @@ export function Workspace ({ onLogout }: { onLogout: () => void }) {
       <header className='top-bar'>
         <Brand />
         <Overview boardId={boardId} />
-        <p className='status' role='status' data-status={status}>{STATUS_TEXTS[status]}</p>
+        <ConnectionStatus />
         <Avatar user={user} />
         <button className='quiet' onClick={onLogout}>Log out</button>
       </header>
+      <DraftList />
       {renderPage()}
     </>
   )

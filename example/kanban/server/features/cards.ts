@@ -17,17 +17,21 @@ export const cards = {
     }
   }),
 
-  /** `version` is that of the card when the user began to edit it. */
+  /**
+   * `version` is that of the card when the user began to edit it. A call that is repeated with the
+   * same `ref` does not conflict with itself.
+   */
   update: onBoard('editor').mutation({
     description: 'Changes the fields of a card, unless someone else has edited it meanwhile.',
     input: OnCard.extend({ version: z.int().positive(), fields: CardFields }),
     output: Card,
     errors: { CONFLICT: z.object({ current: Card }) },
-    async handler ({ version, fields, ...address }, { state, server, error }) {
-      const edit = { user: state.user, version }
+    async handler ({ version, fields, ...address }, { state, server, ref, error }) {
+      const edit = { user: state.user, ref, version }
       const { isSaved, card } = await server.store.updateCard(address, fields, edit)
       if (!isSaved) {
-        throw error('CONFLICT', { current: card }, { statusCode: 409 })
+        const message = 'Somebody has saved another version of this card'
+        throw error('CONFLICT', { current: card }, { statusCode: 409, message })
       }
       broadcastCard(server, card)
       return card

@@ -1,5 +1,7 @@
+import { useQuery } from '@tanstack/react-query'
+import { queryOf } from 'fastify-websock/client'
 import { useJoin } from 'fastify-websock/react'
-import { useState } from 'react'
+import { useEffect, useState } from 'react'
 import { allows } from '../../shared/roles.ts'
 import type { Board } from '../connection.ts'
 import { useSession } from '../session.ts'
@@ -21,6 +23,15 @@ export function BoardPage ({ boardId }: { boardId: string }) {
   const { value: board, status, error, rejoin } = useJoin(api.boards.watch, { boardId }, {
     onMessage: applyChange
   })
+
+  // A rejected or revoked join is final. The list is fetched again when the user is added back.
+  const boards = useQuery(queryOf(api.boards.list, undefined))
+  useEffect(() => {
+    if (status === 'failed' && boards.data?.some(({ id }) => id === boardId)) {
+      rejoin()
+    }
+    // Only for a new list: the one from before a removal still has the board.
+  }, [boards.dataUpdatedAt])
 
   if (status === 'failed') {
     return (
@@ -46,6 +57,7 @@ function BoardView ({ board, isLive }: { board: Board, isLive: boolean }) {
   const isEditor = allows(role, 'editor')
   const openCard = board.cards.find(({ id }) => id === openCardId)
   const closeDialog = (): void => setDialog(undefined)
+  const closeCard = (): void => setOpenCardId(undefined)
 
   return (
     <main className='board' data-live={isLive}>
@@ -72,6 +84,12 @@ function BoardView ({ board, isLive }: { board: Board, isLive: boolean }) {
       {!isLive && (
         <p className='notice wait' role='status'>Reconnecting. This board may be out of date.</p>
       )}
+      {openCardId && !openCard && (
+        <div className='notice wait with-action'>
+          <p role='status'>The card has been deleted.</p>
+          <button onClick={closeCard}>Dismiss</button>
+        </div>
+      )}
       {isSummaryOpen && <Summary boardId={board.id} onClose={() => setIsSummaryOpen(false)} />}
       <Columns cards={board.cards} canMove={isEditor && isLive} onOpen={setOpenCardId} />
 
@@ -89,7 +107,7 @@ function BoardView ({ board, isLive }: { board: Board, isLive: boolean }) {
           board={board}
           card={openCard}
           canEdit={isEditor && isLive}
-          onClose={() => setOpenCardId(undefined)}
+          onClose={closeCard}
         />
       )}
     </main>

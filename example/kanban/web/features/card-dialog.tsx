@@ -5,7 +5,7 @@ import { USER_NAMES } from '../../shared/users.ts'
 import type { Board, Card } from '../connection.ts'
 import { useSession } from '../session.ts'
 import { Dialog } from '../ui/dialog.tsx'
-import { ErrorNotice } from '../ui/errors.tsx'
+import { SaveErrorNotice } from '../ui/errors.tsx'
 import { DueDate, Label, LockHolder } from './card-badges.tsx'
 import { CardEditor } from './card-editor.tsx'
 import { Comments } from './comments.tsx'
@@ -45,7 +45,7 @@ export function CardDialog ({ board, card, canEdit, onClose }: CardDialogProps) 
         <LockHolder card={card} />
       </div>
       <p className='prose'>{card.description || <span className='soft'>No description</span>}</p>
-      <ErrorNotice error={remove.error} />
+      <SaveErrorNotice error={remove.error} />
       {canEdit && (
         <div className='actions'>
           <button onClick={() => setIsEditing(true)}>Edit</button>
@@ -60,7 +60,7 @@ export function CardDialog ({ board, card, canEdit, onClose }: CardDialogProps) 
       <div ref={content} className='stack' tabIndex={-1}>
         {isEditing ? <CardEditor board={board} card={card} onDone={stopEditing} /> : details}
       </div>
-      <Comments boardId={card.boardId} cardId={card.id} />
+      <Comments card={card} />
     </Dialog>
   )
 }

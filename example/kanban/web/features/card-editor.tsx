@@ -1,16 +1,17 @@
-import { useMutation } from '@tanstack/react-query'
 import { isDeclaredError } from 'fastify-websock/client'
 import { useJoin } from 'fastify-websock/react'
 import { useState } from 'react'
 import { USER_NAMES } from '../../shared/users.ts'
 import type { Board, Card, CardFields } from '../connection.ts'
+import { randomId } from '../random-id.ts'
 import { useSession } from '../session.ts'
 import { describeError } from '../ui/errors.tsx'
+import { useDraft } from '../use-draft.ts'
 import { DueDate, Label } from './card-badges.tsx'
-import { CardForm } from './card-form.tsx'
+import { CardForm, textOfCard } from './card-form.tsx'
 
 /** Tells this tab from the user's others, so that it can take over its lock after a reconnect. */
-const TAB = crypto.getRandomValues(new Uint32Array(2)).join('-')
+const TAB = randomId()
 
 interface CardEditorProps {
   board: Board
@@ -23,18 +24,30 @@ export function CardEditor ({ board, card, onDone }: CardEditorProps) {
   const { api } = useSession()
   const address = { boardId: card.boardId, cardId: card.id }
   const lock = useJoin(api.locks.hold, { ...address, tab: TAB })
-  const update = useMutation({ mutationFn: api.cards.update, onSuccess: onDone })
   // `card` follows the edits of others, but the draft is based on the card as it was.
-  const [original] = useState(card)
+  const [initial] = useState({ version: card.version, fields: fieldsOf(card) })
+  const draft = useDraft({
+    key: `edit ${card.id}`,
+    initial,
+    title: `Changes to “${card.title}”`,
+    textOf: ({ fields }) => textOfCard(fields),
+    onSaved: onDone
+  })
 
-  const conflict = isDeclaredError(update.error, api.cards.update, 'CONFLICT')
-    ? update.error.data.current
+  const conflict = isDeclaredError(draft.error, api.cards.update, 'CONFLICT')
+    ? draft.error.data.current
     : undefined
 
-  function handleSubmit (fields: CardFields): void {
+  function handleSubmit (): void {
     // While the user sees a newer version, saving replaces that one.
-    const { version } = conflict ?? original
-    update.mutate({ ...address, version, fields })
+    const { version } = conflict ?? draft.value
+    const input = { ...address, version, fields: draft.value.fields }
+    draft.send((options) => api.cards.update(input, options))
+  }
+
+  function handleCancel (): void {
+    draft.discard()
+    onDone()
   }
 
   return (
@@ -49,18 +62,24 @@ export function CardEditor ({ board, card, onDone }: CardEditorProps) {
         </div>
       )}
       <CardForm
-        initial={original}
+        fields={draft.value.fields}
         members={board.members}
-        error={conflict ? null : update.error}
+        error={conflict ? undefined : draft.error}
         submitLabel={conflict ? 'Replace with mine' : 'Save'}
-        canSubmit={lock.status === 'live' && !update.isPending}
+        isPending={draft.isPending}
+        canSubmit={lock.status === 'live'}
+        onChange={(fields) => draft.change({ ...draft.value, fields })}
         onSubmit={handleSubmit}
-        onCancel={onDone}
+        onCancel={handleCancel}
       >
         {conflict && <Conflict current={conflict} />}
       </CardForm>
     </>
   )
+}
+
+function fieldsOf ({ title, description, label, assignee, dueAt }: Card): CardFields {
+  return { title, description, label, assignee, dueAt }
 }
 
 function Conflict ({ current }: { current: Card }) {

@@ -3,31 +3,33 @@ import { LABELS } from '../../shared/board.ts'
 import { MAX_INPUT_LENGTH } from '../../shared/limits.ts'
 import { USER_IDS, USER_NAMES } from '../../shared/users.ts'
 import type { Board, CardFields } from '../connection.ts'
-import { ErrorNotice, fieldErrorsOf } from '../ui/errors.tsx'
+import { fieldErrorsOf, SaveErrorNotice } from '../ui/errors.tsx'
 import { Field } from '../ui/field.tsx'
 import { capitalize, Select } from '../ui/select.tsx'
 
 interface CardFormProps {
-  initial: CardFields
+  fields: CardFields
   members: Board['members']
   /** Why the last submission failed. The form has no rules of its own: the server's schema does. */
-  error: Error | null
+  error: Error | undefined
   submitLabel: string
+  isPending: boolean
   canSubmit: boolean
-  onSubmit: (fields: CardFields) => void
+  onChange: (fields: CardFields) => void
+  onSubmit: () => void
   onCancel: () => void
   /** Shown directly above the buttons, where it is in view on a small screen too. */
   children?: ReactNode
 }
 
 export function CardForm (props: CardFormProps) {
-  const { initial, members, error, submitLabel, canSubmit, onSubmit, onCancel, children } = props
-  const [title, setTitle] = useState(initial.title)
-  const [description, setDescription] = useState(initial.description)
-  const [label, setLabel] = useState(initial.label)
-  const [assignee, setAssignee] = useState(initial.assignee)
-  const [dueAt, setDueAt] = useState(initial.dueAt)
+  const { fields, members, error, submitLabel, isPending, children } = props
+  const { onChange, onSubmit, onCancel } = props
+  const { title, description, label, assignee, dueAt } = fields
+  const canSubmit = props.canSubmit && !isPending
 
+  // The date input holds its own value, because a date that is half typed has none.
+  const [initialDay] = useState(dueAt?.toISOString().split('T')[0])
   const titleInput = useRef<HTMLInputElement>(null)
   useEffect(() => titleInput.current?.focus(), [])
 
@@ -39,7 +41,7 @@ export function CardForm (props: CardFormProps) {
   function handleSubmit (event: FormEvent): void {
     event.preventDefault()
     if (canSubmit) {
-      onSubmit({ title, description, label, assignee, dueAt })
+      onSubmit()
     }
   }
 
@@ -51,8 +53,9 @@ export function CardForm (props: CardFormProps) {
             {...control}
             ref={titleInput}
             maxLength={MAX_INPUT_LENGTH}
+            readOnly={isPending}
             value={title}
-            onChange={(event) => setTitle(event.target.value)}
+            onChange={(event) => onChange({ ...fields, title: event.target.value })}
           />
         )}
       </Field>
@@ -62,8 +65,9 @@ export function CardForm (props: CardFormProps) {
             {...control}
             rows={3}
             maxLength={MAX_INPUT_LENGTH}
+            readOnly={isPending}
             value={description}
-            onChange={(event) => setDescription(event.target.value)}
+            onChange={(event) => onChange({ ...fields, description: event.target.value })}
           />
         )}
       </Field>
@@ -75,7 +79,7 @@ export function CardForm (props: CardFormProps) {
               options={LABELS}
               value={label}
               nameOf={capitalize}
-              onChange={setLabel}
+              onChange={(chosen) => onChange({ ...fields, label: chosen })}
             />
           )}
         </Field>
@@ -86,7 +90,7 @@ export function CardForm (props: CardFormProps) {
               options={[null, ...assignees]}
               value={assignee}
               nameOf={(user) => user === null ? 'Nobody' : USER_NAMES[user]}
-              onChange={setAssignee}
+              onChange={(chosen) => onChange({ ...fields, assignee: chosen })}
             />
           )}
         </Field>
@@ -95,13 +99,14 @@ export function CardForm (props: CardFormProps) {
             <input
               {...control}
               type='date'
-              defaultValue={initial.dueAt?.toISOString().split('T')[0]}
-              onChange={(event) => setDueAt(event.target.valueAsDate)}
+              readOnly={isPending}
+              defaultValue={initialDay}
+              onChange={(event) => onChange({ ...fields, dueAt: event.target.valueAsDate })}
             />
           )}
         </Field>
       </div>
-      {fieldErrors.size === 0 && <ErrorNotice error={error} />}
+      {fieldErrors.size === 0 && <SaveErrorNotice error={error} />}
       {children}
       <div className='actions'>
         <button className='primary' aria-disabled={!canSubmit}>{submitLabel}</button>
@@ -109,4 +114,9 @@ export function CardForm (props: CardFormProps) {
       </div>
     </form>
   )
+}
+
+/** What a user has typed into the form. */
+export function textOfCard ({ title, description }: CardFields): string {
+  return `${title}\n${description}`.trim()
 }

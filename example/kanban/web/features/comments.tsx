@@ -1,24 +1,21 @@
-import { useMutation } from '@tanstack/react-query'
 import { useJoin } from 'fastify-websock/react'
-import { useState, type FormEvent } from 'react'
+import type { FormEvent } from 'react'
 import { MAX_INPUT_LENGTH } from '../../shared/limits.ts'
 import { USER_NAMES } from '../../shared/users.ts'
+import type { Card } from '../connection.ts'
 import { useSession } from '../session.ts'
 import { Avatar } from '../ui/avatar.tsx'
-import { describeError, ErrorNotice, fieldErrorsOf } from '../ui/errors.tsx'
+import { describeSaveError, ErrorNotice, fieldErrorsOf } from '../ui/errors.tsx'
 import { Field } from '../ui/field.tsx'
+import { useDraft } from '../use-draft.ts'
 import { upsertInOrder } from './board-changes.ts'
 
 const TIME_FORMAT = new Intl.DateTimeFormat('en', { dateStyle: 'medium', timeStyle: 'short' })
 
-interface CardAddress {
-  boardId: string
-  cardId: string
-}
-
-export function Comments ({ boardId, cardId }: CardAddress) {
+export function Comments ({ card }: { card: Card }) {
   const { api } = useSession()
-  const { value: comments, status, error } = useJoin(api.comments.watch, { boardId, cardId }, {
+  const address = { boardId: card.boardId, cardId: card.id }
+  const { value: comments, status, error } = useJoin(api.comments.watch, address, {
     onMessage: (all, comment) => upsertInOrder(all, comment)
   })
 
@@ -41,43 +38,43 @@ export function Comments ({ boardId, cardId }: CardAddress) {
           </li>
         ))}
       </ol>
-      <CommentForm boardId={boardId} cardId={cardId} />
+      <CommentForm card={card} />
     </section>
   )
 }
 
 /** Keeps the text until the server has confirmed it, however long the page is offline. */
-function CommentForm ({ boardId, cardId }: CardAddress) {
+function CommentForm ({ card }: { card: Card }) {
   const { api } = useSession()
-  const [draft, setDraft] = useState('')
-  const add = useMutation({
-    // `retry` sends it again after a reconnect, and the server still adds one comment.
-    mutationFn: (text: string) => api.comments.add({ boardId, cardId, text }, { retry: true }),
-    onSuccess: () => setDraft('')
+  const { value, error, isPending, change, send } = useDraft({
+    key: `comment ${card.id}`,
+    initial: '',
+    title: `Comment on “${card.title}”`,
+    textOf: (text) => text.trim()
   })
-  const problem = add.error && (fieldErrorsOf(add.error).get('text') ?? describeError(add.error))
+  const problem = error && (fieldErrorsOf(error).get('text') ?? describeSaveError(error))
 
   function handleSubmit (event: FormEvent): void {
     event.preventDefault()
-    if (!add.isPending) {
-      add.mutate(draft)
-    }
+    const input = { boardId: card.boardId, cardId: card.id, text: value }
+    // `retry` sends it again after a reconnect, and the server still adds one comment.
+    send((options) => api.comments.add(input, { ...options, retry: true }))
   }
 
   return (
     <form onSubmit={handleSubmit}>
-      <Field label='Add a comment' error={problem ?? undefined}>
+      <Field label='Add a comment' error={problem}>
         {(control) => (
           <div className='inline'>
             <input
               {...control}
               autoComplete='off'
               maxLength={MAX_INPUT_LENGTH}
-              readOnly={add.isPending}
-              value={draft}
-              onChange={(event) => setDraft(event.target.value)}
+              readOnly={isPending}
+              value={value}
+              onChange={(event) => change(event.target.value)}
             />
-            <button aria-disabled={add.isPending}>{add.isPending ? 'Sending…' : 'Send'}</button>
+            <button aria-disabled={isPending}>{isPending ? 'Sending…' : 'Send'}</button>
           </div>
         )}
       </Field>

@@ -2,7 +2,6 @@ import { useState } from 'react'
 import { USER_IDS, USER_NAMES, type UserId } from '../../shared/users.ts'
 import { logIn, type Session } from '../session.ts'
 import { Avatar } from '../ui/avatar.tsx'
-import { ErrorNotice } from '../ui/errors.tsx'
 import { Brand } from '../ui/icon.tsx'
 
 const HINTS: Record<UserId, string> = {
@@ -14,11 +13,16 @@ const HINTS: Record<UserId, string> = {
 
 export function Login ({ onLogin }: { onLogin: (session: Session) => void }) {
   const [isPending, setIsPending] = useState(false)
-  const [error, setError] = useState<Error>()
+  const [hasFailed, setHasFailed] = useState(false)
 
   function handleChoice (user: UserId): void {
     setIsPending(true)
-    logIn(user).then(onLogin, setError).finally(() => setIsPending(false))
+    logIn(user).then(onLogin, handleFailure).finally(() => setIsPending(false))
+  }
+
+  function handleFailure (error: unknown): void {
+    console.error(error)
+    setHasFailed(true)
   }
 
   return (
@@ -36,7 +40,9 @@ export function Login ({ onLogin }: { onLogin: (session: Session) => void }) {
           </li>
         ))}
       </ul>
-      <ErrorNotice error={error} />
+      {hasFailed && (
+        <p className='notice bad' role='alert'>The login has failed. Try again later.</p>
+      )}
     </main>
   )
 }

@@ -5,7 +5,7 @@ import type { Board } from '../connection.ts'
 import { useSession } from '../session.ts'
 import { Avatar } from '../ui/avatar.tsx'
 import { Dialog } from '../ui/dialog.tsx'
-import { ErrorNotice } from '../ui/errors.tsx'
+import { SaveErrorNotice } from '../ui/errors.tsx'
 import { capitalize, Select } from '../ui/select.tsx'
 
 interface MembersDialogProps {
@@ -77,7 +77,7 @@ function MemberRow ({ board, user, canManage }: MemberRowProps) {
           {role ? 'Remove' : 'Add'}
         </button>
       )}
-      <ErrorNotice error={save.error ?? remove.error} />
+      <SaveErrorNotice error={save.error ?? remove.error} />
     </li>
   )
 }
