@@ -44,7 +44,8 @@ export const channels: Handlers<'channels/subscribe' | 'channels/unsubscribe' | 
     const game = session.game.short_name
     const payload = { channel, game, name: withoutTags(name), message: withoutTags(message) }
     ws.publish(topics.channel(channel), { event: 'channels/broadcast', payload, notTo: game })
-    ws.publish(topics.pages, { event: 'talk', ...payload, at: Date.now() })
+    const hadMarkup = payload.message !== message
+    ws.publish(topics.pages, { event: 'talk', ...payload, at: Date.now(), hadMarkup })
     return confirm(request, session, ws)
   }
 }

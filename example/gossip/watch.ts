@@ -8,7 +8,12 @@ import { topics } from './topics.ts'
 const REFRESH_INTERVAL_MS = 1000
 
 const TalkSchema = Type.Object(
-  { event: Type.Literal('talk'), ...OnChannel.properties, at: Type.Integer() },
+  {
+    event: Type.Literal('talk'),
+    ...OnChannel.properties,
+    at: Type.Integer(),
+    hadMarkup: Type.Optional(Type.Boolean({ description: 'Tags were removed from the message' }))
+  },
   { title: 'A message on a channel' }
 )
 export type Talk = Static<typeof TalkSchema>

@@ -1,21 +1,29 @@
-import { open, showState } from './page.js'
+import { ignoreDoubleClicks, open, showState } from './page.js'
 
 const askForm = document.querySelector('#ask')
 const confirmForm = document.querySelector('#confirm')
 
 const LABELS = { open: 'writing …', waiting: 'offline: the rest follows after reconnecting' }
-const END_LABELS = { complete: 'complete', failed: 'failed: please ask again' }
+const END_LABELS = {
+  complete: 'complete',
+  failed: 'failed: please ask again',
+  expired: 'expired: please ask again'
+}
 /** The server keeps the text for an hour, so an older answer is not resumed. */
 const MAX_AGE_MS = 3_600_000
 
 let client
 let frame
 
+ignoreDoubleClicks()
+
 askForm.addEventListener('submit', (event) => {
   event.preventDefault()
   // Anyone who knows the id can read the answer. `crypto.randomUUID` would need HTTPS.
   const id = crypto.getRandomValues(new Uint32Array(4)).join('-')
-  show({ id, prompt: askForm.prompt.value.trim(), text: '', askedAt: Date.now() })
+  const answer = { id, prompt: askForm.prompt.value.trim(), text: '', askedAt: Date.now() }
+  write(localStorage, answer)
+  show(answer)
   askForm.reset()
 })
 
@@ -26,15 +34,16 @@ confirmForm.addEventListener('submit', (event) => {
   client.send({ event: 'decide', question: confirmForm.dataset.question, allow })
 })
 
-const stored = JSON.parse(localStorage.getItem('answer'))
-if (stored !== null && (stored.end !== undefined || Date.now() - stored.askedAt < MAX_AGE_MS)) {
-  show(stored)
+const stored = load()
+if (stored !== null) {
+  const hasExpired = stored.end === undefined && Date.now() - stored.askedAt >= MAX_AGE_MS
+  show(hasExpired ? { ...stored, end: 'expired' } : stored)
 }
 
 /** Shows an answer, and streams the rest of it unless it has ended. */
 function show (answer) {
   client?.close()
-  localStorage.setItem('answer', JSON.stringify(answer))
+  save(answer)
   document.querySelector('#answer').hidden = false
   document.querySelector('#question').textContent = answer.prompt
   confirmForm.hidden = true
@@ -67,6 +76,30 @@ function stream (answer) {
     if (question === confirmForm.dataset.question) confirmForm.hidden = true
   })
   client.on('end', ({ failed }) => show({ ...answer, text, end: failed ? 'failed' : 'complete' }))
+}
+
+/**
+ * Each tab keeps its own answer in `sessionStorage`. `localStorage`, which all tabs share, has the
+ * answer to the latest question, for a new tab or a restarted browser.
+ */
+function load () {
+  const own = read(sessionStorage)
+  const latest = read(localStorage)
+  // Another tab may have received the end of the same answer.
+  return own === null || (own.id === latest?.id && own.end === undefined) ? latest : own
+}
+
+function save (answer) {
+  write(sessionStorage, answer)
+  if (read(localStorage)?.id === answer.id) write(localStorage, answer)
+}
+
+function read (storage) {
+  return JSON.parse(storage.getItem('answer'))
+}
+
+function write (storage, answer) {
+  storage.setItem('answer', JSON.stringify(answer))
 }
 
 function showText (text) {

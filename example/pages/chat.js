@@ -1,5 +1,5 @@
 import { createApi, joinRoom } from './client.js'
-import { append, build, buildTime, open } from './page.js'
+import { append, build, buildTime, ignoreDoubleClicks, open, showState } from './page.js'
 
 // Well within the day for which the server remembers refs.
 const RETRY_TIMEOUT_MS = 3_600_000
@@ -13,8 +13,21 @@ const query = new URLSearchParams(location.search)
 const room = query.get('room')?.trim() || 'lobby'
 const me = query.get('nick')?.trim()
 
-if (me) start()
-else document.querySelector('#enter').hidden = false
+const enterForm = document.querySelector('#enter')
+enterForm.nick.value = me ?? ''
+enterForm.room.value = room
+// The form has the server's limits, but `maxlength` does not apply to a value that a script sets.
+const tooLong = [enterForm.nick, enterForm.room].find(({ value, maxLength }) => {
+  return [...value].length > maxLength
+})
+
+ignoreDoubleClicks()
+if (tooLong) {
+  const limit = `at most ${tooLong.maxLength} characters`
+  showState('closed', `not connected: a ${tooLong.name} can have ${limit}`)
+}
+if (me && !tooLong) start()
+else enterForm.hidden = false
 
 function start () {
   const path = `/ws/rooms?nick=${encodeURIComponent(me)}`
@@ -44,7 +57,7 @@ function watchMessages (api) {
       isFirstJoin = false
     },
     onMessage: showMessage,
-    onError: (error) => note(`cannot join this room: ${error.message}`)
+    onError: (error) => noteFailure('cannot join this room', error)
   })
 }
 
@@ -65,7 +78,7 @@ function watchPresence (api) {
       }
       showOnlineUsers(online)
     },
-    onError: (error) => note(`cannot show who is online: ${error.message}`)
+    onError: (error) => noteFailure('cannot show who is online', error)
   })
 }
 
@@ -140,6 +153,12 @@ function buildMessage (from, state, text) {
 
 function note (...content) {
   append(messages, build('li', 'note', ...content))
+}
+
+/** The error's message is written for developers, so it goes to the console. */
+function noteFailure (what, error) {
+  console.error(error)
+  note(`${what}: reload the page to try again`)
 }
 
 function noteUser (nick, action) {

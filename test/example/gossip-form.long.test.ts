@@ -102,7 +102,7 @@ void t.test('the form sends after the rate limit has closed its game', { skip },
     await submit(page, 'flood')
     return outcomeOf(page)
   }
-  await untilAnswered(flood, (outcome) => outcome.includes('4000'), 120_000)
+  await untilAnswered(flood, (outcome) => outcome.includes('sending too fast'), 120_000)
   await deliver(page, 'calm again')
   t.equal((await messagesOf(page)).at(-1), 'calm again')
 })
