@@ -6,7 +6,7 @@ import { typed } from '../../src/index.ts'
 import { drive } from '../../src/testing/index.ts'
 import { connect } from '../helpers/client.ts'
 import { connectManually, startManual, type ManualClient } from '../helpers/manual-link.ts'
-import { closeFrame, text, wire } from '../helpers/raw.ts'
+import { closeFrame, wire } from '../helpers/raw.ts'
 import { startRoute, startUntyped, type Handler } from '../helpers/server.ts'
 import { gate, turns } from '../helpers/until.ts'
 import { procedure, start } from '../procedures/server.ts'
@@ -122,9 +122,10 @@ void t.test('closeAt follows a jump while the connection is paused', async (t) =
 
 void t.test('closeAt follows a jump behind a hung callback', async (t) => {
   const released = gate()
-  const handler = { handleIn: () => released.opened }
+  const handler = { handleInfo: () => released.opened }
   const { client, ws, jump, timers } = await startSession(t, HOUR_MS, {}, handler)
-  await client.send(text('hang'))
+  ws.post('hang' as never)
+  await turns()
   jump(DAY_MS)
   await timers.passMinute()
   t.strictSame(wire(client), ['close 4403 expired'])
@@ -303,4 +304,12 @@ void t.test('closeAt with a past time in middleware rejects its mutation', async
     .mutation({ handler: () => t.fail('the handler has run') })
   const { peer } = await start(t, { save })
   await t.rejects(peer.ask('save'), { message: /^closed 4403 / })
+})
+
+void t.test('closeAt rejects the same times as postAt', async (t) => {
+  const { ws } = await startManual(t)
+  for (const time of [NaN, new Date('soon'), '1893456000000', Date.now() / 1000, MINUTE_MS]) {
+    t.throws(() => ws.closeAt(time as number), { code: 'FST_WEBSOCK_INVALID_TIME' })
+  }
+  t.throws(() => ws.closeAt(MINUTE_MS), { message: /use Date\.now\(\) \+ ms for a delay$/ })
 })

@@ -198,6 +198,7 @@ export class Scene {
     if (isListening) await client.send(closeFrame(1000))
     client.socket.end()
     await this.clock.runUntil(() => findEntry() !== undefined)
+    await this.clock.runUntilSettled(this.app.close())
     return { unhandled: findEntry()?.['messagesUnhandled'] ?? 0 }
   }
 

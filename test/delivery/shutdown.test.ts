@@ -1,3 +1,4 @@
+import { pass } from '../connection/shutdown-helpers.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 import { test, type FrozenClock } from '../pubsub/frozen-clock.ts'
@@ -109,10 +110,10 @@ test("with shutdownMessages: 'drop', it hands back all but the running message",
   t.equal(await site.countUnhandled(), 0)
 })
 
-test('a callback that outlasts the shutdown is unconfirmed', async (t, clock) => {
-  const { sender, save } = await deployWithBacklog(t, false)
-  await passHalfTime(clock)
-  await passHalfTime(clock)
+test('a callback that outlasts the drain is unconfirmed', async (t, clock) => {
+  const options = { terminateTimeoutMs: 500 }
+  const { sender, save } = await deployWithBacklog(t, false, { options })
+  await pass(clock, 12 * options.terminateTimeoutMs + 500)
 
   t.strictSame(await sender.finish(), {
     runs: [[1], [2, 3]], dropped: [], lost: [[1, 'unconfirmed']], ends: ['1012']
@@ -141,10 +142,11 @@ test('it does so too for a client whose link is reset', async (t) => {
   t.strictSame(sender.lost, [[1, 'unconfirmed'], [2, 'unconfirmed'], [3, 'unconfirmed']])
 })
 
-test('a call that crosses the close frame is answered by the next node', async (t) => {
+test('a call that crosses the close frame is answered by the next node', async (t, clock) => {
   const { site, sender } = await start(t)
   sender.socket.pause()
   await site.deploy()
+  await passHalfTime(clock)
   await until(() => site.connections[0]!.signal.aborted)
   const call = settle(sender.api.save({ n: 1 }))
   sender.socket.resume()

@@ -34,6 +34,7 @@ export class Backlog implements CountedBacklog {
   readonly key: string
   readonly #connection: BacklogOwner
   readonly #onEvicted: () => void
+  #isHeldCounted = false
 
   constructor (connection: BacklogOwner, onEvicted: () => void) {
     const { key, socket } = connection.options
@@ -86,17 +87,24 @@ export class Backlog implements CountedBacklog {
     this.#onEvicted()
   }
 
-  /**
-   * Drops the messages although the app has not rejected them, and logs that. `held` is the number
-   * that have left the mailbox. Returns how many are lost.
-   */
-  cut (cause: DropCause, held = 0): number {
-    this.#connection.messagesUnhandled += held
-    const unhandled = held + this.drop()
+  /** Drops the messages although the app has not rejected them. Logs and returns their number. */
+  cut (cause: DropCause): number {
+    const connection = this.#connection
+    const before = connection.messagesUnhandled
+    // Its guard or its validation may never return.
+    if (cause === 'check' || connection.holdsMessage) {
+      this.countHeld()
+      this.#isHeldCounted = true
+    }
+    this.drop()
     this.isCutShort = true
-    if (unhandled > 0) logDroppedBacklog(this.#connection.getLog, cause, unhandled)
+    const unhandled = connection.messagesUnhandled - before
+    if (unhandled > 0) logDroppedBacklog(connection.getLog, cause, unhandled)
     return unhandled
   }
+
+  /** Counts the loss of a message that has left the mailbox, unless `cut` has. */
+  countHeld (): void { if (!this.#isHeldCounted) this.#connection.messagesUnhandled++ }
 
   /** Call it before a shutdown, or an interrupted `init`, drops the messages. */
   noteLoss (): void { this.isCutShort ||= this.#connection.mailbox.frames > 0 }
@@ -109,14 +117,13 @@ export class Backlog implements CountedBacklog {
     for (const item of items) connection.itemDiscarded(item)
   }
 
-  /** Closes and empties the mailbox. Counts the messages that are lost, and returns how many. */
-  drop (): number {
+  /** Closes and empties the mailbox, and counts the messages that are lost. */
+  drop (): void {
     const connection = this.#connection
-    const { mailbox, messagesUnhandled: before, receipts } = connection
+    const { mailbox, receipts } = connection
     // A mutation that has not started shares the fate of the mailbox.
     if (!mailbox.dropped) connection.messagesUnhandled += this.#waitingMutations
     const items = mailbox.close().concat(receipts?.takeHeld() ?? [])
     for (const item of items) connection.itemDiscarded(item)
-    return connection.messagesUnhandled - before
   }
 }

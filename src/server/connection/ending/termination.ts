@@ -250,8 +250,9 @@ export class Termination implements ShutdownOwner, Work {
     if (this.#phase !== 'closing') return
     this.#timeout?.advance()
     if (!this.#connection.runsWrite) this.#stopAwaitingReplies()
-    if (this.backlog.exists) this.backlog.reserve()
-    else this.#endBacklog()
+    if (!this.backlog.exists) return this.#endBacklog()
+    this.#timeout?.restart()
+    this.backlog.reserve()
   }
 
   /** Called between callbacks. Moves on once no callback, task, question or item is left. */
@@ -306,7 +307,8 @@ export class Termination implements ShutdownOwner, Work {
   }
 
   wouldLose (): boolean {
-    if (this.#awaitsReplies || this.backlog.exists) return true
+    // The last callback of a backlog is aborted only when it stalls, and then gets its time.
+    if (this.backlog.exists || !this.isAborted || this.#awaitsReplies) return true
     return this.reason?.type !== 'remote' && this.#shutdown?.awaitsWrite === true
   }
 

@@ -1,0 +1,286 @@
+// A write that is running at an expiry or in a drain finishes, and its caller gets the reply.
+import { once } from 'node:events'
+import type { Test } from 'tap'
+import type { WebsockOptions } from '../../src/index.ts'
+import { connectManually } from '../helpers/manual-link.ts'
+import { closeFrame, text, wire } from '../helpers/raw.ts'
+import { startUntyped, type UntypedRoute } from '../helpers/server.ts'
+import { gate, turns } from '../helpers/until.ts'
+import { procedure } from '../procedures/server.ts'
+import { exactTest as test, type FrozenClock } from '../pubsub/frozen-clock.ts'
+import { ON_OPEN_TOKEN, pause, receipt, TOKEN } from './shutdown-helpers.ts'
+
+const EXPIRED = 'close 3000 expired'
+const PAID = 'text {"$reply":1,"result":"paid"}'
+const hang = () => new Promise<never>(() => {})
+
+/** The kinds of write, each with its frame and its reply. The input is its duration. */
+const WRITES: Record<string, [(ms: number) => unknown, string]> = {
+  'a one-way message': [(ms) => ms, 'text "paid"'],
+  'a mutation': [(input) => ({ $call: 'pay', ref: 1, input }), PAID],
+  'a concurrent mutation': [(input) => ({ $call: 'payBeside', ref: 1, input }), PAID]
+}
+
+for (const [kind, [write, reply]] of Object.entries(WRITES)) {
+  test(`at an expiry, ${kind} gets its reply and nothing else`, async (t, clock) => {
+    const { app, ws, send, expire, frames, events, warnings } = await start(t, clock)
+    await send({ $call: 'search', ref: 2 }, write(20_000))
+    await expire()
+    t.equal(ws.signal.aborted, true)
+    t.strictSame([ws.send('secret'), await ws.drained()], [false, false])
+    app.websock.broadcast('room', 'secret')
+    await send(write(1), { $call: 'search', ref: 3 })
+    await clock.runUntil(() => events.includes('terminate normal'))
+    t.strictSame(frames(), [reply, EXPIRED])
+    t.strictSame(events, ['searched', 'paid', 'terminate normal'])
+    t.strictSame(warnings(), [])
+  })
+
+  test(`an expiry waits a minute for ${kind} that hangs`, async (t, clock) => {
+    const { send, expire, frames, warnings } = await start(t, clock)
+    await send(write(1_000_000))
+    await expire()
+    t.equal(await clock.runUntil(() => frames().length > 0), 60_000)
+    t.strictSame([frames(), warnings()], [[EXPIRED], ['FST_WEBSOCK_CALLBACK_TIMEOUT']])
+  })
+
+  for (const path of ['/', `/?${TOKEN}`, `/?${ON_OPEN_TOKEN}`]) {
+    test(`a drain waits for ${kind}, and sends its reply (${path})`, async (t, clock) => {
+      const { app, client, send, frames, events, warnings } = await start(t, clock, { path })
+      await send(write(20_000))
+      const drained = app.websock.drain()
+      t.equal(await clock.runUntil(() => client.closeCode !== undefined), 20_000)
+      await client.send(closeFrame(1000))
+      client.socket.end()
+      await clock.runUntilSettled(drained)
+      t.strictSame(frames().filter((frame) => !frame.includes('handover')), [reply, 'close 1012'])
+      t.strictSame([events, warnings()], [['paid', 'terminate shutdown'], []])
+    })
+  }
+
+  for (const timeoutMs of [30_000, 90_000]) {
+    test(`a drain of ${timeoutMs} ms gives up on ${kind} that hangs`, async (t, clock) => {
+      const { app, client, send } = await start(t, clock, { options: { heartbeatIntervalMs: 0 } })
+      await send(write(1_000_000))
+      void app.websock.drain({ timeoutMs })
+      t.equal(await clock.runUntil(() => client.isDestroyed, 100_000), timeoutMs)
+    })
+  }
+
+  test(`a drain waits for ${kind} of a connection that the app has closed`, async (t, clock) => {
+    const { app, ws, client, send, events } = await start(t, clock)
+    await send(write(20_000))
+    ws.close(4000)
+    await client.send(closeFrame(4000))
+    await clock.runUntilSettled(app.websock.drain())
+    t.strictSame(events, ['paid', 'terminate normal'])
+  })
+
+  test(`a drain does not wait for ${kind} of a client that has left`, async (t, clock) => {
+    const { app, client, send } = await start(t, clock)
+    await send(write(20_000))
+    const drained = app.websock.drain()
+    await client.send(closeFrame(1000))
+    client.socket.end()
+    t.equal(await clock.runUntilSettled(drained), 5_000)
+  })
+}
+
+// ── an expiry
+
+test('without a running write, an expiry closes immediately', async (t, clock) => {
+  const { ws, send, expire, frames } = await start(t, clock)
+  await send({ $call: 'search', ref: 2 })
+  ws.post(1_000)
+  await expire()
+  t.strictSame(frames(), [EXPIRED])
+})
+
+test('an info that runs beside the write sends nothing, and delays nothing', async (t, clock) => {
+  for (const infoMs of [500, 4_000]) {
+    const { ws, send, expire, frames } = await start(t, clock)
+    await send({ $call: 'payBeside', ref: 1, input: 1_010 })
+    ws.post(infoMs)
+    await expire()
+    t.equal(await clock.runUntil(() => frames().includes(EXPIRED)), 1_000)
+    t.strictSame(frames(), [PAID, EXPIRED])
+  }
+})
+
+test('a mutation that waits for a slot does not start after an expiry', async (t, clock) => {
+  const options = { maxConcurrentCalls: 1 }
+  const { send, expire, frames, events } = await start(t, clock, { options })
+  await send(...[1, 2].map((ref) => ({ $call: 'payBeside', ref, input: 1_000 })))
+  await expire()
+  await clock.runUntil(() => events.includes('terminate normal'))
+  t.strictSame([frames(), events], [[PAID, EXPIRED], ['paid', 'terminate normal']])
+})
+
+test('an expiry pauses a client with receipts, and hands back its queue', async (t, clock) => {
+  const { send, expire, frames, events } = await start(t, clock, { path: `/?${TOKEN}` })
+  await send(1_000, 1)
+  await expire()
+  await send(1)
+  await clock.runUntil(() => events.includes('terminate normal'))
+  t.strictSame(frames().slice(1), [
+    receipt(TOKEN, { done: 0, pause: true }),
+    'text "paid"',
+    receipt(TOKEN, { done: 1, begun: 1 }),
+    EXPIRED
+  ])
+})
+
+const REJECTIONS: Record<string, (ws: any) => unknown> = {
+  'ws.closeAt with a past time': (ws) => ws.closeAt(Date.now() - 1, 4403),
+  'ws.close': (ws) => ws.close(),
+  'ws.stop': (ws) => ws.stop('normal', 4403)
+}
+
+for (const [name, reject] of Object.entries(REJECTIONS)) {
+  test(`${name} withholds the result of a write that outlasts an expiry`, async (t, clock) => {
+    const checked = gate()
+    const handler = {
+      async handleIn (_message: unknown, _state: unknown, ws: any) {
+        await checked.opened
+        reject(ws)
+        return ws.push('secret')
+      }
+    }
+    const { send, expire, frames } = await start(t, clock, { handler })
+    await send(1)
+    await expire()
+    checked.open()
+    await turns()
+    t.strictSame(frames(), [EXPIRED])
+  })
+}
+
+test('a message whose guard outlasts an expiry is not handled', async (t, clock) => {
+  const handler = { guard: () => pause(1_000) }
+  const { send, expire, frames, events } = await start(t, clock, { handler })
+  await send(1)
+  await expire()
+  t.strictSame(frames(), [EXPIRED])
+  await clock.runUntil(() => events.length > 0)
+  t.strictSame(events, ['terminate normal'])
+})
+
+// ── a stall in a drain
+
+for (const path of ['/', `/?${ON_OPEN_TOKEN}`]) {
+  test(`a drain handles the messages behind a stall (${path})`, async (t, clock) => {
+    const handler = { guard () {} }
+    const { app, client, send, events, warnings } = await start(t, clock, { path, handler })
+    await send(12_000, 1, { $call: 'payBeside', ref: 1, input: 2_000 })
+    const drained = app.websock.drain()
+    await clock.runUntil(() => client.closeCode !== undefined)
+    const crosses = path === '/'
+    if (crosses) await send(1)
+    await client.send(closeFrame(1000))
+    client.socket.end()
+    await clock.runUntilSettled(drained)
+    t.strictSame(events, [...Array(crosses ? 4 : 3).fill('paid'), 'terminate shutdown'])
+    t.strictSame(warnings().filter((text) => !text.includes('has run for 5 s')), [])
+  })
+}
+
+test('a drain does not wait for messages that go back to their client', async (t, clock) => {
+  const { app, ws, client, send } =
+    await start(t, clock, { path: `/?${TOKEN}`, handler: { handleInfo: hang } })
+  ws.post('poll')
+  await turns()
+  await send(1)
+  void app.websock.drain()
+  t.equal(await clock.runUntil(() => client.closeCode === 1012), 5_000)
+})
+
+const WATCHERS: Record<string, unknown> = {
+  'a one-way message': 'stream', 'a mutation': { $call: 'watch', ref: 1 }
+}
+
+for (const [kind, message] of Object.entries(WATCHERS)) {
+  test(`${kind} that watches its signal delays a drain by 5 s`, async (t, clock) => {
+    const handler = {
+      async handleIn (_message: unknown, _state: unknown, { signal }: any) {
+        await once(new EventTarget(), 'never', { signal })
+      }
+    }
+    const { app, client, send } = await start(t, clock, { handler })
+    await send(message)
+    void app.websock.drain()
+    t.equal(await clock.runUntil(() => client.closeCode !== undefined), 5_000)
+    t.equal(client.closeCode, 1012)
+  })
+}
+
+test('a guard admits nothing that arrives after the abort of a drain', async (t, clock) => {
+  const handler = { guard: (_message: unknown, _state: unknown, ws: any) => { void ws.signal } }
+  const { app, client, send, events, warnings } = await start(t, clock, { handler })
+  await send(12_000)
+  const drained = app.websock.drain()
+  t.equal(await clock.runUntil(() => client.closeCode === 1012), 5_000, 'the client must stop')
+  await send(1)
+  await client.send(closeFrame(1000))
+  client.socket.end()
+  await clock.runUntilSettled(drained)
+  t.strictSame(events, ['paid', 'terminate shutdown'])
+  t.match(warnings(), [/`guard` may have seen/, /a shutdown has dropped/])
+})
+
+interface Spec {
+  readonly path?: string
+  readonly options?: WebsockOptions
+  readonly handler?: UntypedRoute['websocketHandler']
+}
+
+/** Connects a client. A payment or an info takes as many milliseconds as its input says. */
+async function start (t: Test, clock: FrozenClock, { path = '/', options, handler }: Spec = {}) {
+  let ws: any
+  const events: string[] = []
+  const offsetMs = Date.now() - performance.now()
+  t.capture(Date, 'now', () => offsetMs + performance.now())
+  async function pay (ms: number): Promise<string> {
+    await pause(ms)
+    events.push('paid')
+    return 'paid'
+  }
+  const input = { type: 'integer' } as const
+  const { app, logs } = await startUntyped(t, {
+    schema: { websocket: { receive: {}, send: {} } },
+    websocketHandler: {
+      init (_args, context) {
+        ws = context
+        ws.subscribe('room')
+      },
+      handleIn: async (ms) => ws.push(await pay(ms)),
+      handleInfo: (ms: number) => pause(ms).then(() => ws.push('secret')),
+      terminate ({ type }) { events.push(`terminate ${type}`) },
+      procedures: {
+        pay: procedure.mutation({ input, handler: pay }),
+        payBeside: procedure.mutation({ input, concurrent: true, handler: pay }),
+        watch: procedure.mutation({
+          async handler (_input, { signal }) { await once(new EventTarget(), 'never', { signal }) }
+        }),
+        search: procedure.query({
+          async handler () {
+            await pause(1_000)
+            events.push('searched')
+            return 'secret'
+          }
+        })
+      },
+      ...handler
+    }
+  }, { websock: options })
+  const client = await connectManually(t, app, {}, path)
+  const send = (...messages: unknown[]) =>
+    client.send(...messages.map((message) => text(JSON.stringify(message))))
+  async function expire (): Promise<void> {
+    ws.closeAt(Date.now() + 10, 3000, 'expired')
+    await clock.advance(10)
+  }
+  // The heartbeat's pings are left out.
+  const frames = () => wire(client).filter((frame) => !frame.startsWith('ping'))
+  const warnings = () => logs.map(({ err, msg }) => err?.code ?? msg)
+  return { app, ws, client, send, expire, frames, events, warnings }
+}
