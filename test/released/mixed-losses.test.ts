@@ -1,4 +1,4 @@
-// A node of one version loses a broadcast, and announces that to a node of the other.
+// A node of one version loses a broadcast or its broker, and a node of the other notices that.
 import t, { type Test } from 'tap'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { connect } from '../helpers/client.ts'
@@ -25,12 +25,24 @@ for (const { direction, from, to } of loadDirections(t)) {
     t.equal(gaps.length, 1)
     t.strictSame(receiver.problems, [])
   })
+
+  void t.test(`a revocation ${direction} waits for a node that is cut off`, async (t) => {
+    const network = new MemoryNetwork()
+    const receiver = await startNode(t, to.server, network)
+    const sender = await startNode(t, from.server, network)
+    await sender.websock.revoke('board')
+
+    network.goDown(receiver.engine)
+
+    await t.rejects(sender.websock.revoke('board'), {
+      code: 'FST_WEBSOCK_UNCONFIRMED', message: /^These nodes have not confirmed/
+    })
+  })
 }
 
 async function startNode (t: Test, library: ServerLibrary, network: MemoryNetwork) {
   const engine = network.createEngine()
-  // The baseline needs `remoteGaps`.
-  const { app, problems } = await createNode(t, library, { engine, remoteGaps: true })
+  const { app, problems } = await createNode(t, library, { engine })
   const watch = library.createProcedure().join({
     message: library.typed<string>(),
     async handler (_input, call) { await call.subscribe('board') }

@@ -52,6 +52,17 @@ const CHECKS: Record<string, (t: Test, pair: Pair) => Promise<void>> = {
     await until(() => sender.websock.presence('revoked').length === 0)
   },
 
+  async 'revoke closes a connection with ws.revokeOn' (t, { sender, receiver }) {
+    const client = await connect(t, `${receiver.url}/plain`)
+    await sender.websock.revoke(`login ${await client.nextJson<string>()}`, { code: 'BANNED' })
+    t.strictSame(await client.closed, { code: 4403, reason: 'BANNED' })
+  },
+
+  // Only the copy for all nodes arrives, and without its confirmation `revoke` would reject.
+  async 'a node without a subscriber confirms a revocation' (t, { sender }) {
+    await t.resolves(sender.websock.revoke('no subscriber'))
+  },
+
   async 'endJoins ends a join' (t, { sender, receiver, client }) {
     const { next } = await join(t, client, receiver, 'ended')
     await sender.websock.endJoins('ended')
@@ -164,7 +175,10 @@ async function createRoomNode (t: Test, library: ServerLibrary, createEngine: Cr
   app.get('/plain', {
     schema: { websocket: { send: typed<unknown>(), answer: typed<object>() } },
     websocketHandler: {
-      init: (_args, ws) => ws.push(ws.id),
+      init (_args, ws) {
+        ws.revokeOn(`login ${ws.id}`)
+        return ws.push(ws.id)
+      },
       handleInfo: (info, _state, ws) => ws.push(info)
     }
   })
@@ -205,8 +219,7 @@ function defineProcedures ({ createProcedure, topic, typed }: ServerLibrary) {
 }
 
 function openApi (t: Test, library: ClientLibrary, { url }: Node): any {
-  // A node of the baseline warns about the parameter of `handover`, unless it has 'finish'.
-  const client = library.connect<any>(url, { WebSocket, ping: true, handover: false })
+  const client = library.connect<any>(url, { WebSocket })
   t.teardown(() => client.close())
   return library.createApi(client)
 }

@@ -85,24 +85,7 @@ export interface ProcedureProgram {
 export function generateProcedureProgram (random: Random): ProcedureProgram {
   const steps = Array.from({ length: 18 }, (_, id) =>
     id < 2 ? generateListener(random, id) : generateStep(random, id))
-  return {
-    closedBy: pick(random, ['client', 'server'] as const),
-    steps: steps.filter((step, index) => !mayChangePlaces(step, index, steps))
-  }
-}
-
-/**
- * True for a join that a reconnect can send before an earlier call in one version, and after it in
- * the other. See "A new join is sent in call order" in the changelog.
- */
-function mayChangePlaces (join: Step, index: number, steps: readonly Step[]): boolean {
-  if (join.type !== 'call' || (join.path !== 'join' && join.path !== 'concurrentJoin')) return false
-  const disconnectIndex =
-    steps.findIndex((step) => step.type === 'disconnect' && step.client === join.client)
-  return disconnectIndex >= 0 && steps.slice(0, index).some((step, stepIndex) => {
-    if (step.type !== 'call' || step.client !== join.client || step.path === 'join') return false
-    return step.retry || step.path === 'concurrentJoin' || stepIndex > disconnectIndex
-  })
+  return { closedBy: pick(random, ['client', 'server'] as const), steps }
 }
 
 /** Generates a join that succeeds, so that the later steps have someone to affect. */

@@ -25,24 +25,13 @@ export async function runProgram (program: ProcedureProgram, libraries: Librarie
   const { random } = Math
   Math.random = () => 0.5
   try {
-    const options = clientOptionsFor(program)
-    const users = ['ann', 'bob']
-      .map((name) => new User(libraries, url, name, recorder.report, options))
+    const users = ['ann', 'bob'].map((name) => new User(libraries, url, name, recorder.report))
     await drive(program, server, users, recorder)
   } finally {
     Math.random = random
     mock.timers.reset()
   }
   return recorder.trace
-}
-
-/**
- * `clearHistory` closes connections with queued calls, which the current client would resend. See
- * "The client asks for receipts by default" in the changelog.
- */
-function clientOptionsFor ({ steps }: ProcedureProgram): object {
-  const closes = steps.some((step) => step.type === 'server' && step.name === 'clearHistory')
-  return closes ? { handover: false } : {}
 }
 
 async function drive (
@@ -108,14 +97,11 @@ class User {
   readonly #cancels = new Map<number, () => void>()
   #socket: WebSocket | undefined
 
-  constructor (
-    { client: library }: Libraries, url: string, name: string, report: Report, options: object
-  ) {
+  constructor ({ client: library }: Libraries, url: string, name: string, report: Report) {
     const remember = (socket: WebSocket): void => { this.#socket = socket }
     this.#library = library
     this.#report = report
     this.#client = library.connect(`${url}/${name}`, {
-      ...options,
       WebSocket: class extends WebSocket {
         constructor (address: string | URL) {
           super(address)
