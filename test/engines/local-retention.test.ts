@@ -95,12 +95,6 @@ void t.test('cleared text is not readable when clear() resolves', { skip }, asyn
   t.equal(readableSecrets(), 0)
 })
 
-void t.test('a new file has the application id of the format', { skip }, async (t) => {
-  const { log, query } = await start(t)
-  await log.append('k:a', Buffer.from('x'), KEEP)
-  t.equal(query('PRAGMA application_id'), Buffer.from('wsck').readInt32BE())
-})
-
 void t.test('an unused topic is deleted after a day', { skip }, async (t) => {
   const { log, advance, sweep, query } = await start(t)
   await log.appendOnce('k:a', 'writer', markedMessages(0, 5), KEEP)

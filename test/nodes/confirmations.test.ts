@@ -168,16 +168,6 @@ clusterTest('a job waits for a stalled node that only the others have heard', {}
     t.strictSame(ann.ends, [REVOKED])
   })
 
-clusterTest('revoke does not wait for a node of 1.2.2', {}, async (t, cluster) => {
-  const { writer } = await cluster.startTwo()
-  const beat = { type: 'beat', version: 0, size: 0, bytes: 0, hello: false }
-  writer.link.deliver(PRESENCE, Buffer.from(`\x01\x03\x00\x03old\x00${JSON.stringify(beat)}`))
-  t.equal(writer.websock.stats().presence.nodes, 3)
-  const revoked = writer.websock.revoke('ann')
-  t.equal(await cluster.time(revoked), 0)
-  await t.resolves(revoked)
-})
-
 clusterTest('revoke stops waiting for a node that closes', {}, async (t, cluster) => {
   const { writer, reader } = await cluster.startTwo()
   reader.link.losesReceived = ALL
@@ -339,6 +329,7 @@ for (const [kind, body] of [
   ['revocation', { topic: 'ann', id: 1 }],
   ['confirmation', { 0: 1 }],
   ['confirmation', null],
+  ['end', { reason: {} }],
   ['end', { id: 1, reason: 'BANNED' }]
 ] as const) {
   clusterTest(`drops a malformed ${kind}: ${JSON.stringify(body)}`, {}, async (t, cluster) => {

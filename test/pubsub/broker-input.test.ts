@@ -1,6 +1,7 @@
 // A node validates and limits what it receives from the broker, whoever has sent it.
 import type { Test } from 'tap'
 import type { EngineListener } from '../../src/index.ts'
+import { prefixOf } from '../../src/server/questions.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { countUp } from '../../src/testing/engines/node.ts'
 import { connectManually, startManual } from '../helpers/manual-link.ts'
@@ -8,7 +9,7 @@ import { startUntyped } from '../helpers/server.ts'
 import { turns } from '../helpers/until.ts'
 import { exactTest as test, type FrozenClock } from './frozen-clock.ts'
 
-const KINDS = { publish: 0, presence: 3, close: 4 }
+const KINDS = { publish: 0, presence: 3, close: 4, replace: 7 }
 const SENDER = 'other'
 const ADDRESS = `${SENDER}.1`
 const DAY = 24 * 60 * 60_000
@@ -71,6 +72,20 @@ test('closes a connection only for a close with a valid code and reason', async 
   broker.receive(channel, envelope('close', [4000, '€'.repeat(41)], ws.id))
   await turns()
   t.strictSame(reasons, [{ type: 'normal' }])
+})
+
+test('replaces a connection only for a request that has its age', async (t, clock) => {
+  const { broker, ws, reasons, logs } = await start(t, clock)
+  const replace = async (question: object): Promise<void> => {
+    const body = { ref: `${prefixOf(ws.id)}0000001`, question, timeoutMs: 500 }
+    broker.receive(`n:${ws.id.split('.')[0]}`, envelope('replace', body, ws.id))
+    await turns()
+  }
+  await replace({})
+  t.equal(reasons.length, 0)
+  t.match(logs, [{ level: 40, msg: /^bytes from the broker was dropped/ }])
+  await replace({ waitedMs: 0 })
+  await clock.runUntil(() => reasons.length === 1)
 })
 
 test('drops presence that no node can have tracked', async (t, clock) => {

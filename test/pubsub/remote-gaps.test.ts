@@ -46,8 +46,7 @@ exactTest('a closed app starts no timer for a delayed gap', async (t, clock) => 
   const { network, writer, reader } = await start(t, clock)
   const { engine } = await startEngine(t, network.createEngine())
   reader.websock.subscribe('a', { handleGap () { t.fail('the gap is not due') } })
-  // A node of 1.2.2 starts the body with a carriage return.
-  await engine.publish('p', Buffer.from('\x01\x0a\0\x04peer\0\r{"topics":["a"],"hops":100}'))
+  await engine.publish('p', Buffer.from('\x01\x0a\0\x04peer\0{"topics":["a"],"hops":100}'))
   await clock.advance(10_000)
   await clock.runUntilSettled(Promise.all([writer.app.close(), reader.app.close()]))
 

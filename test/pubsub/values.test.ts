@@ -135,17 +135,6 @@ void t.test('a value whose copy would lose something is rejected without an engi
   t.throws(() => websock.publish('topic', { reply () {} }), { message: /info\/reply is a func/ })
 })
 
-void t.test('a message of 1.2.2 with getters, a Map or NaN is still delivered', async (t) => {
-  const network = new MemoryNetwork()
-  const peer = await startEngine(t, network.createEngine())
-  const node = await start(t, network.createEngine())
-  await node.app.websock.subscriptionReady('json')
-  const body = ['\0o', { id: 1, tags: ['\0e', 'a'], score: '\0nNaN' }, { name: 'ann' }]
-  await peer.engine.publish('t:json', Buffer.from(`\x01\x01\x03\x04peer\0${JSON.stringify(body)}`))
-  t.strictSame(await node.clients.get('json')?.nextJson(), { id: 1, tags: {}, score: null })
-  t.match(node.logs, [{ msg: /without one of its values/ }])
-})
-
 void t.test('publish rejects an info that cannot be serialized at all', async (t) => {
   const [here] = await startTwo(t)
   const circle: Record<string, unknown> = {}
@@ -190,27 +179,6 @@ void t.test('a node that does not know the others yet publishes each value once'
   await until(() => there.infos.length === values.length, 'all infos')
   t.strictSame(there.infos, values.map(show))
   t.equal(observer.received.length, values.length)
-})
-
-void t.test('a value that a node of 1.2.2 sends in two forms arrives once', async (t) => {
-  const network = new MemoryNetwork()
-  const peer = await startEngine(t, network.createEngine())
-  const { app, infos, logs } = await start(t, network.createEngine())
-  await app.websock.subscriptionReady('infos')
-  const at = new Date(0)
-  await peer.engine.subscribe('t:infos')
-  app.websock.publish('infos', { at })
-  await until(() => peer.received.length === 1, 'the tagged JSON')
-  const tagged = String(Buffer.from(peer.received[0]!.payload)).split('\0').at(-1)
-  infos.length = 0
-
-  // The third byte is the form: 0 for plain JSON, and 5 for a tagged copy.
-  const plainCopy = `\x01\0\0\x04peer\0\r${JSON.stringify({ at })}`
-  const taggedCopy = `\x01\0\x05\x04peer\0${tagged}`
-  await peer.engine.publish('t:infos', Buffer.from(plainCopy))
-  await peer.engine.publish('t:infos', Buffer.from(taggedCopy))
-  await until(() => infos.length > 0, 'the info')
-  t.strictSame([infos, logs], [[show({ at })], []])
 })
 
 /** Two nodes with a client each, whose route has these schemas. */

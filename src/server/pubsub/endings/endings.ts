@@ -8,7 +8,7 @@ import type { ThrottledLogger } from '../../throttled-logger.ts'
 import { withTimeout } from '../../with-timeout.ts'
 import type { Bridge } from '../broker/bridge.ts'
 import {
-  channelOf, encodeRevocation, END, endTopicOf, nameOf, PRESENCE, TOPIC
+  channelOf, encodeNotice, END, endTopicOf, nameOf, PRESENCE, TOPIC
 } from '../broker/envelope.ts'
 import type { Sender } from '../broker/sender.ts'
 import { Confirmations } from './confirmations.ts'
@@ -116,7 +116,8 @@ export class Endings {
     const pubsub = this.#pubsub
     const { heartbeats, node, sender } = pubsub
     const deadline = performance.now() + TIMEOUT_MS
-    const encoded = encodeRevocation(node, { topic, id, reason: { ...reason, data: undefined } })
+    const body = { topic, id, reason: { ...reason, data: undefined } }
+    const encoded = encodeNotice('revocation', node, body)
     const isConnected = (): boolean => pubsub.knowsNodes && pubsub.receivesDirectly
     if (!isConnected() && !await this.#poll(isConnected, deadline)) return false
     if (!heartbeats.areAllKnown) {
@@ -191,8 +192,7 @@ export class Endings {
     if (!isRecord(body)) return false
     const { reason, id } = body
     if (reason === undefined) this.#pubsub.subscriptions.end(topic, undefined)
-    else if (!isRecord(reason)) return false
-    else if (typeof id !== 'number') this.#apply(nameOf(topic), validFieldsOf(reason))
+    else if (typeof id !== 'number' || !isRecord(reason)) return false
     else this.#applyOnce(node, { topic: nameOf(topic), reason: validFieldsOf(reason), id })
     return true
   }
