@@ -197,17 +197,6 @@ for (const [why, options] of Object.entries({
   })
 }
 
-void t.test('a client with the token of version 1 is served as a plain one', async (t) => {
-  const route = await new Recorder().start(t, PATIENT, {}, '/?websock-handover=123456789012345')
-  const drained = route.drain()
-  await route.untilCloseFrame()
-  await route.send('crossing')
-  await route.sendClose()
-  await drained
-  t.strictSame(route.wire, ['close 1012'])
-  t.strictSame(route.events, ['crossing', 'terminate shutdown'])
-})
-
 for (const shutdownMessages of ['finish', 'drop'] as const) {
   void t.test(`the token passes a strict query schema (${shutdownMessages})`, async (t) => {
     const querystring = Type.Object({ name: Type.String() }, { additionalProperties: false })

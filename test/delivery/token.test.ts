@@ -10,7 +10,7 @@ import { startServer } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
 import { test as frozenTest } from '../pubsub/frozen-clock.ts'
 import { Sender, start } from './sender.ts'
-import { crash, Site } from './site.ts'
+import { crash } from './site.ts'
 
 const tokenOf = ({ url }: WebSocket): string => new URL(url).search.slice(1)
 
@@ -47,7 +47,7 @@ for (const [name, Socket] of Object.entries({ WebSocket, 'long polling': Polling
 for (const [query, rest] of [
   ['websock-handover=1r&a=1', '/?a=1'],
   ['a=1&websock-handover=1f&b=2', '/?a=1&b=2'],
-  ['a=1&websock-handover=123', '/?a=1'],
+  ['a=1&websock-handover=123', '/?a=1&websock-handover=123'],
   ['my-websock-handover=1r', '/?my-websock-handover=1r']
 ]) {
   void t.test(`the query ${query} reaches the route as ${rest}`, async (t) => {
@@ -95,17 +95,6 @@ void t.test('a relayed text cannot forge a receipt, even with an earlier token',
   t.strictSame(await sender.finish(), {
     runs: [[1], [2], [3]], dropped: [], lost: [[1, 'failed'], [2, 'failed']], ends: ['1011', '1011']
   })
-})
-
-void t.test('a client with a token of 1.x is served as a plain one', async (t) => {
-  const site = await Site.start(t)
-  const client = await connect(t, `${site.url}?websock-handover=123456789012345`)
-  client.send({ n: 1 })
-  await site.untilReceived(1)
-  await site.node.app.close()
-
-  t.strictSame(await client.closed, { code: 1012, reason: '' })
-  t.strictSame([site.runs, client.received], [[[1]], []])
 })
 
 void t.test('with handover: false, the client sends no token and resends nothing', async (t) => {

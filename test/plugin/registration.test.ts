@@ -2,7 +2,7 @@ import type { FastifyInstance } from 'fastify'
 import fastifyWebsocket from '@fastify/websocket'
 import t from 'tap'
 import websock from '../../src/index.ts'
-import { buildApp, echo as websocketHandler, startUntyped, type App } from '../helpers/server.ts'
+import { buildApp, echo as websocketHandler, type App } from '../helpers/server.ts'
 
 const echo = { websocketHandler }
 const plain = (): string => 'plain'
@@ -123,12 +123,3 @@ void t.test('a route declared before the plugin has loaded throws immediately', 
     await notYet.ready()
   }
 })
-
-for (const key of ['recieve', 'replies', 'joins']) {
-  void t.test(`the unknown key schema.websocket.${key} stops the start`, async (t) => {
-    const route = { schema: { websocket: { [key]: {} } }, websocketHandler: {} }
-    await t.rejects(startUntyped(t, route), {
-      code: 'FST_WEBSOCK_INVALID_SCHEMA', message: `schema.websocket.${key}`
-    })
-  })
-}

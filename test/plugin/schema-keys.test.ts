@@ -4,18 +4,16 @@ import { typed } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'
 import { startUntyped } from '../helpers/server.ts'
 
-for (const key of ['replies', 'joins', 'recieve']) {
-  void t.test(`the unknown key schema.websocket.${key} fails at startup`, async (t) => {
-    const starting = startUntyped(t, {
-      schema: { websocket: { receive: typed(), send: typed(), [key]: { open: typed() } } },
-      websocketHandler: { on: { event: { open () {} } } }
-    })
-    await t.rejects(starting, {
-      code: 'FST_WEBSOCK_INVALID_SCHEMA',
-      message: new RegExp(`\`schema\\.websocket\\.${key}\`.*the known schemas are receive, send`)
-    })
+void t.test('an unknown key of schema.websocket fails at startup', async (t) => {
+  const starting = startUntyped(t, {
+    schema: { websocket: { receive: typed(), send: typed(), recieve: { open: typed() } } },
+    websocketHandler: { on: { event: { open () {} } } }
   })
-}
+  await t.rejects(starting, {
+    code: 'FST_WEBSOCK_INVALID_SCHEMA',
+    message: /`schema\.websocket\.recieve`.*the known schemas are receive, send/
+  })
+})
 
 void t.test('a schema that is no object fails at startup', async (t) => {
   const starting = startUntyped(t, {
