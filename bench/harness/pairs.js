@@ -14,7 +14,7 @@ async function measurePairs (rows, checkout, measure) {
       measured.push(await measure(buildPair(row, checkout)))
     } catch (error) {
       // The baseline has failed, usually because the other checkout lacks the feature.
-      const leftOut = [{ name: `${row.name}, before`, reason: error.message }]
+      const leftOut = [{ name: `${row.name}, before`, reason: error.message, isSkipped: true }]
       measured.push({ rows: [], leftOut, othersCpu: 0 })
     }
   }

@@ -5,6 +5,7 @@ const { chownSync, existsSync, mkdtempSync, realpathSync, rmSync } = require('no
 const { tmpdir } = require('node:os')
 const { delimiter, dirname, join } = require('node:path')
 const { createInterface } = require('node:readline')
+const { MissingRequirement } = require('./missing-requirement')
 const { findFreePort } = require('./redis')
 
 /**
@@ -15,7 +16,7 @@ async function startPostgres () {
   const postgres = process.env.PATH.split(delimiter)
     .map((folder) => join(folder, 'postgres'))
     .find((path) => existsSync(path))
-  if (postgres === undefined) throw new Error('postgres is not on the PATH')
+  if (postgres === undefined) throw new MissingRequirement('postgres is not on the PATH')
   const folder = mkdtempSync(join(tmpdir(), 'websock-bench-'))
   const options = { ...findUser(), cwd: folder }
   if (options.uid !== undefined) chownSync(folder, options.uid, options.gid)

@@ -7,6 +7,7 @@ const { tmpdir } = require('node:os')
 const { join } = require('node:path')
 const { createInterface } = require('node:readline')
 const { commandExists } = require('./command-exists')
+const { MissingRequirement } = require('./missing-requirement')
 
 const START_TIMEOUT_MS = 10_000
 
@@ -14,7 +15,9 @@ const START_TIMEOUT_MS = 10_000
  * Starts a Redis server without persistence. Rejects if it is not on the PATH or fails to start.
  */
 async function startRedis () {
-  if (!commandExists('redis-server')) throw new Error('redis-server is not on the PATH')
+  if (!commandExists('redis-server')) {
+    throw new MissingRequirement('redis-server is not on the PATH')
+  }
   const port = await findFreePort()
   const path = join(tmpdir(), `websock-bench-${port}.sock`)
   const child = spawn(

@@ -1,5 +1,6 @@
 'use strict'
 
+const { describeFailure } = require('./missing-requirement')
 const { median, spread } = require('./statistics')
 const { startServer } = require('./server')
 
@@ -21,7 +22,7 @@ async function measureInTurn ({ rows, rounds, open, measure }) {
       return await action(row)
     } catch (error) {
       if (row === rows[0]) throw error
-      leftOut.push({ name: row.name, reason: error.message })
+      leftOut.push(describeFailure(row.name, error))
       present.splice(present.indexOf(row), present.includes(row) ? 1 : 0)
     }
   }

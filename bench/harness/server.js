@@ -1,9 +1,11 @@
 'use strict'
 
 const { existsSync } = require('node:fs')
+const { isBuiltin } = require('node:module')
 const { join } = require('node:path')
 const { Child } = require('./child')
 const { cpuShare } = require('./control')
+const { MissingRequirement } = require('./missing-requirement')
 
 /**
  * A server is idle while the others are measured. V8 would then shrink its heap and discard its
@@ -111,7 +113,10 @@ async function startServer ({
   server, options, runtime = 'node', socketIo = false, joins = false, compresses = false,
   polls = false, isHttp = false, nodes = [{}], relays = false, path = '/ws'
 }) {
-  if (runtime === 'bun' && !existsSync(BUN)) throw new Error('Bun is not installed')
+  if (runtime === 'bun' && !existsSync(BUN)) throw new MissingRequirement('Bun is not installed')
+  if (options?.hasDatabase && !isBuiltin('node:sqlite')) {
+    throw new MissingRequirement('node:sqlite needs Node 22.13 or later')
+  }
   // The rows of a table share one Redis, and must not spend time on each other's messages.
   const redisPrefix = `${++serversStarted}:`
   const children = nodes.map((node) => {

@@ -33,7 +33,8 @@ function formatTable (table) {
     ...(table.othersCpu >= NOTEWORTHY_SHARE
       ? [`  other processes used ${formatShare(table.othersCpu)} of a core`]
       : []),
-    ...leftOut.map(({ name, reason }) => `  skipped: ${name}: ${shorten(reason)}`)
+    ...leftOut.map(({ name, reason, isSkipped }) =>
+      `  ${isSkipped ? 'skipped' : 'failed'}: ${name}: ${shorten(reason)}`)
   ].join('\n')
 }
 

@@ -34,14 +34,6 @@ module.exports = {
   async * run (context) {
     const { load, mode } = context
     yield * measureBroadcasts(context, '', {})
-    const redis = await startRedis().catch(() => undefined)
-    try {
-      if (redis !== undefined) {
-        yield * measureBroadcasts(context, ', over Redis', { redisPath: redis.path })
-      }
-    } finally {
-      await redis?.stop()
-    }
     yield {
       name: 'kept, replay',
       title: `${REPLAY_CLIENTS.toLocaleString('en')} clients reconnect at once and receive ` +
@@ -71,6 +63,13 @@ module.exports = {
           return { value: ((await server.memory()).heap - before.heap) / count }
         }
       }))
+    }
+    // Last, so that the other tables are measured without Redis too.
+    const redis = await startRedis()
+    try {
+      yield * measureBroadcasts(context, ', over Redis', { redisPath: redis.path })
+    } finally {
+      await redis.stop()
     }
   }
 }

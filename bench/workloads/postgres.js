@@ -1,8 +1,6 @@
 'use strict'
 
 const { once } = require('node:events')
-const { existsSync } = require('node:fs')
-const { join } = require('node:path')
 const { setTimeout: delay } = require('node:timers/promises')
 const { startPostgres } = require('../harness/postgres')
 const { measureInTurn, withServers } = require('../harness/rounds')
@@ -42,26 +40,13 @@ module.exports = {
   name: 'postgres',
   groups: [],
   async * run (context) {
-    const bursts = {
-      name: 'postgres',
-      title: `Across two nodes over PostgreSQL: bursts of ${BURST}, to ${RECEIVERS} receivers`,
-      unit: 'messages/s',
-      better: 'higher'
-    }
-    let postgres
-    try {
-      const { against } = context.mode
-      if (against !== undefined && !existsSync(join(against, 'dist/engines/postgres-engine.js'))) {
-        throw new Error('the other checkout has no PostgreSQL engine')
-      }
-      postgres = await startPostgres()
-    } catch (error) {
-      const leftOut = BURST_ROWS.map(({ name }) => ({ name, reason: error.message }))
-      return yield { ...bursts, rows: [], leftOut, othersCpu: 0 }
-    }
+    const postgres = await startPostgres()
     try {
       yield {
-        ...bursts,
+        name: 'postgres',
+        title: `Across two nodes over PostgreSQL: bursts of ${BURST}, to ${RECEIVERS} receivers`,
+        unit: 'messages/s',
+        better: 'higher',
         ...await measureTable({
           ...context,
           rows: withDatabase(BURST_ROWS, postgres.url, 'burst'),

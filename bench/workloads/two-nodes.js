@@ -12,27 +12,13 @@ module.exports = {
   name: 'two-nodes',
   groups: [],
   async * run (context) {
-    const table = {
-      name: 'two-nodes',
-      title: `Across two nodes over Redis: bursts of ${COUNT}, to ${RECEIVERS} receivers`,
-      unit: 'messages/s',
-      better: 'higher'
-    }
-    const redis = await startRedis().catch((error) => ({
-      reason: error.message,
-      stop: async () => {}
-    }))
+    const redis = await startRedis()
     try {
-      if (redis.reason !== undefined) {
-        return yield {
-          ...table,
-          rows: [],
-          leftOut: ACROSS_ROWS.map(({ name }) => ({ name, reason: redis.reason })),
-          othersCpu: 0
-        }
-      }
       yield {
-        ...table,
+        name: 'two-nodes',
+        title: `Across two nodes over Redis: bursts of ${COUNT}, to ${RECEIVERS} receivers`,
+        unit: 'messages/s',
+        better: 'higher',
         ...(await measureTable({
           ...context,
           rows: ACROSS_ROWS.map((row) => ({

@@ -22,9 +22,9 @@ module.exports = {
   name: 'two-processes',
   groups: [],
   async * run (context) {
-    const redis = await startRedis().catch(() => undefined)
+    const redis = await startRedis()
     const withRedis = (rows) => rows.map((row) => ({
-      ...row, options: { ...row.options, redisPath: redis?.path }
+      ...row, options: { ...row.options, redisPath: redis.path }
     }))
     try {
       yield {
@@ -41,7 +41,6 @@ module.exports = {
           ask: ({ socketIo = false }) => ['across', { socketIo, count: COUNT }]
         }))
       }
-      if (redis === undefined) return
       yield {
         name: 'two-processes, engines alone',
         title: 'Publications of 200 bytes from one process to another, without clients',
@@ -64,7 +63,7 @@ module.exports = {
           (server) => server.measureLog(PUBLICATIONS)))
       }
     } finally {
-      await redis?.stop()
+      await redis.stop()
     }
   }
 }
