@@ -71,6 +71,8 @@ export const METRICS: readonly Metric[] = [
     ({ longMailboxes }) => [[longMailboxes.count]]),
   metric('mailbox_letters_max', 'Items in the longest mailbox, or 0 if none is long', [],
     ({ longMailboxes }) => [[longMailboxes.first[0]?.letters ?? 0]], 'max'),
+  metric('reserve_bytes', 'Memory in use of the shared reserves: bursts, backlogs', ['reserve'],
+    ({ reserveBytes }) => samplesOf(reserveBytes)),
   callbackMetric('callbacks_total', 'Callback calls', ({ calls }) => calls),
   callbackMetric('callback_seconds_total', 'Time spent in callbacks', ({ ms }) => ms / 1000),
   callbackMetric('callback_failures_total', 'Callback failures', ({ failures }) => failures),

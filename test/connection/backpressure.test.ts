@@ -1,5 +1,4 @@
 import t from 'tap'
-import type { Socket } from 'node:net'
 import { setImmediate as turn } from 'node:timers/promises'
 import type { WebsocketContext, WebsockOptions } from '../../src/index.ts'
 import { connect, connectAndSend } from '../helpers/client.ts'
@@ -17,7 +16,6 @@ const texts = (...words: string[]): string[] => words.map((word) => `text ${word
 interface Held {
   server: TestServer
   client: RawClient
-  socket: Socket
   ws: Pick<WebsocketContext<string, unknown, unknown>, 'pause' | 'resume'>
   open: () => void
 }
@@ -25,10 +23,10 @@ interface Held {
 /** A route whose `hold` message blocks the mailbox until `open()`, and its only connection. */
 async function startHeld (t: Teardown, limits: WebsockOptions): Promise<Held> {
   const { opened, open } = gate()
-  const sides: Array<Pick<Held, 'socket' | 'ws'>> = []
+  const sides: Array<Pick<Held, 'ws'>> = []
   const server = await startRoute(t, {
-    init: ({ request }, ws) => {
-      sides.push({ socket: request.raw.socket, ws })
+    init: (_args, ws) => {
+      sides.push({ ws })
       return ws.push('init')
     },
     handleIn: async ({ data }, _state, ws) => {
@@ -39,11 +37,13 @@ async function startHeld (t: Teardown, limits: WebsockOptions): Promise<Held> {
   }, {}, { websock: limits })
   const client = await openRaw(t, server.port)
   client.write(text('hold'))
-  return { server, client, open, ...sides[0] as Pick<Held, 'socket' | 'ws'> }
+  return { server, client, open, ...sides[0] as Pick<Held, 'ws'> }
 }
 
-/** The bytes consumed from the socket, excluding what a paused socket has buffered. */
-const bytesTaken = ({ socket }: Held): number => socket.bytesRead - socket.readableLength
+/** The bytes consumed from the socket, excluding what is read ahead. */
+const bytesTaken = ({ server }: Held): number =>
+  server.app.websock.stats().routes['/']?.bytesReceived ?? NaN
+const isPaused = ({ server }: Held): boolean => server.app.websock.stats().heldReaders.count === 1
 
 /** Returns how many bytes are consumed during many turns of the server's event loop. */
 async function takenMeanwhile (held: Held): Promise<number> {
@@ -61,12 +61,12 @@ void t.test('a full mailbox pauses reading without losing messages', async (t) =
     { limits: { maxMailboxLength: 1 }, padding: 1000, mark: 2 * 1020 }
   ]) {
     const held = await startHeld(t, limits)
-    const { client, socket, open } = held
+    const { client, open } = held
     const before = bytesTaken(held)
     // For the first case, more than the kernel buffers.
     const numbers = count(padding === 60_000 ? 200 : 3000)
     client.write(Buffer.concat(numbers.map((i) => text(`${i} ${'x'.repeat(padding)}`))))
-    await until(() => socket.isPaused(), 'the socket is paused')
+    await until(() => isPaused(held), 'reading is paused')
     const name = `${JSON.stringify(limits)} with ${padding} bytes each`
     t.equal(await takenMeanwhile(held), 0, `${name}: reading has stopped`)
     const taken = bytesTaken(held) - before
@@ -83,18 +83,18 @@ void t.test('ws.pause() and a full mailbox pause reading independently', async (
   disableTurns(t)
   for (const first of ['handler', 'mailbox']) {
     const held = await startHeld(t, { maxMailboxLength: 5 })
-    const { client, socket, ws, open } = held
-    await until(() => socket.bytesRead > 0, 'the first message is read')
+    const { client, ws, open } = held
+    await until(() => bytesTaken(held) > 0, 'the first message is read')
     if (first === 'handler') for (let n = 0; n < 2; n++) ws.pause()
     client.write(Buffer.concat(count(100).map(text)))
     if (first === 'handler') {
       t.equal(await takenMeanwhile(held), 0, 'paused by the handler')
       ws.resume()
     }
-    await until(() => socket.isPaused(), 'paused by the mailbox')
+    await until(() => isPaused(held), 'paused by the mailbox')
     ws.pause()
     ws.resume()
-    t.ok(socket.isPaused(), 'paused after the handler resumes, because the mailbox is full')
+    t.ok(isPaused(held), 'paused after the handler resumes, because the mailbox is full')
     ws.pause()
     open()
     await client.until(() => client.frames().length === 102)

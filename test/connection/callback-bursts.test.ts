@@ -86,8 +86,8 @@ for (const slowPeer of ['close', 'wait'] as const) {
   for (const [name, message, cost] of [['large', ROWS[0]!, 1000], ['empty', '', 64]] as const) {
     test(`${slowPeer}: an endless loop of ${name} messages stops at its limit`, async (t) => {
       const limit = 64 * LIMITS.maxBufferedBytes / cost
-      // On top come a write batch, the send buffer and the backlog of other messages.
-      const most = limit + (65_536 + 3 * LIMITS.maxBufferedBytes) / (message.length + 2)
+      // On top come a write batch, the send buffer, the backlog of other messages and a burst.
+      const most = limit + (65_536 + 19 * LIMITS.maxBufferedBytes) / (message.length + 2)
       let accepted = 0
       const { reasons } = await startStalled(t, { slowPeer }, {
         handleIn (_message, _state, ws) {
@@ -121,8 +121,8 @@ for (const slowPeer of ['close', 'wait'] as const) {
       for (; accepted < 50 && ws.send(LARGE); accepted++) await pause()
       loaded.open()
       await turns()
-      // One fills the buffer, one counts as the result, and the rest fill the backlog.
-      t.equal(accepted, slowPeer === 'close' ? 3 : 2 + LIMITS.maxMailboxLength)
+      // One fills the buffer, one counts as the result, the rest fill the backlog and the burst.
+      t.equal(accepted, slowPeer === 'close' ? 4 : 3 + LIMITS.maxMailboxLength)
       t.match(reasons, SLOW_PEER)
     })
   }

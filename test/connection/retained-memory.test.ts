@@ -40,7 +40,8 @@ for (const [kind, bytes] of Object.entries(LARGE_FRAMES)) {
       client.write(flood)
       await until(() => socket.isPaused())
     })
-    t.ok(retained > 3 * MIB && retained < 6 * MIB, `${retained} of ${flood.length} bytes retained`)
+    // Once in the mailbox, and once in what is read ahead.
+    t.ok(retained > 7 * MIB && retained < 10 * MIB, `${retained} of ${flood.length} bytes retained`)
   })
 }
 
@@ -64,21 +65,22 @@ for (const [kind, bytes] of Object.entries(SMALL_FRAMES)) {
 }
 
 void t.test('a small compressed message does not pin the inflate buffer', async (t) => {
-  const { client, socket } = await connectBlocked(t, { compress: true, maxMailboxLength: 1000 })
+  const { server, client } = await connectBlocked(t, { compress: true, maxMailboxLength: 1000 })
   const deflated = deflateRawSync(Buffer.alloc(20), { finishFlush: constants.Z_SYNC_FLUSH })
   const compressed = binary(deflated.subarray(0, -4))
   const RSV1 = 0x40
   compressed.writeUInt8(compressed.readUInt8(0) | RSV1, 0)
   const retained = await retainedBy(async () => {
     client.write(Buffer.concat(Array.from({ length: 1000 }, () => compressed)))
-    await until(() => socket.isPaused())
+    await until(() => server.app.websock.stats().heldReaders.count === 1)
   })
   t.ok(retained < 2 * MIB, `${retained} bytes are retained`)
 })
 
+// The limit and a burst add up to 17 times `maxBufferedBytes`.
 const BROADCASTS = [
-  { size: 10 * KIB, count: 2000, maxBufferedBytes: 4 * MIB },
-  { size: 1, count: 50_000, maxBufferedBytes: 256 * KIB }
+  { size: 10 * KIB, count: 2000, maxBufferedBytes: 256 * KIB },
+  { size: 1, count: 50_000, maxBufferedBytes: 64 * KIB }
 ]
 
 for (const { size, count, maxBufferedBytes } of BROADCASTS) {

@@ -25,33 +25,32 @@ async function startBehind (
   return connected
 }
 
-/** Sends a message in each turn until one is rejected, or 50 have been accepted. */
+/** Sends a message in each turn until one is rejected, or 500 have been accepted. */
 async function countAccepted (ws: { send (message: string): boolean }): Promise<number> {
   let count = 0
-  for (; count < 50 && ws.send(MESSAGE); count++) await turns()
+  for (; count < 500 && ws.send(MESSAGE); count++) await turns()
   return count
 }
 
 for (const [maxBufferedBytes, accepted] of [[3_659, 11], [3_660, 12]] as const) {
   test(`a buffer of ${maxBufferedBytes} bytes accepts ${accepted} writes of 100`, async (t) => {
-    const { client, ws, reasons } = await startManual(t, { maxBufferedBytes })
+    const { client, ws } = await startManual(t, { maxBufferedBytes, slowPeer: 'drop' })
     client.stopReading()
     // The first write counts as 100 bytes, and each one that waits behind it as 100 + 256.
     t.equal(await countAccepted(ws), accepted)
-    t.match(reasons, SLOW_PEER)
   })
 }
 
-test('messages behind a large result may use maxBufferedBytes again', async (t) => {
+test('messages behind a large result may use maxBufferedBytes again, and a burst', async (t) => {
   const { ws, reasons } = await startBehind(t, { maxBufferedBytes: 10 * (100 + 256) })
-  t.equal(await countAccepted(ws), 10)
+  t.equal(await countAccepted(ws), 10 + 160)
   await turns()
   t.match(reasons, SLOW_PEER)
 })
 
 for (const limit of [{ maxMailboxLength: 5 }, { maxMailboxBytes: 500 }]) {
   test(`slowPeer 'wait' queues messages up to ${Object.keys(limit)}`, async (t) => {
-    const { ws } = await startBehind(t, { slowPeer: 'wait', ...limit })
+    const { ws } = await startBehind(t, { slowPeer: 'wait', infoOverflow: 'drop', ...limit })
     t.equal(await countAccepted(ws), 5)
   })
 }
@@ -147,7 +146,7 @@ test("too many broadcasts before a result close with slowPeer 'wait' too", async
   const { reasons } = await startManual(t, { maxBufferedBytes: 1600, slowPeer: 'wait' }, {
     init (_args, ws) {
       ws.subscribe('room')
-      for (let count = 0; count < 17; count++) ws.server.websock.broadcast('room', MESSAGE)
+      for (let count = 0; count < 100; count++) ws.server.websock.broadcast('room', MESSAGE)
     }
   })
   t.match(reasons, SLOW_PEER)

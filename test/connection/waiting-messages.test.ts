@@ -3,7 +3,7 @@ import t, { type Test } from 'tap'
 import { startManual } from '../helpers/manual-link.ts'
 import { turns, until } from '../helpers/until.ts'
 
-const MESSAGES = Array.from({ length: 50 }, (_, n) => String(n).padEnd(1000, '.'))
+const MESSAGES = Array.from({ length: 100 }, (_, n) => String(n).padEnd(1000, '.'))
 
 async function startStalled (t: Test) {
   const manual =

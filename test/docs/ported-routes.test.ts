@@ -8,7 +8,7 @@ import { echo, startServer, startUntyped, type UntypedRoute } from '../helpers/s
 import { gate, turns, until } from '../helpers/until.ts'
 import { test } from '../pubsub/frozen-clock.ts'
 
-const SNAPSHOT = Array.from({ length: 16 }, () => Buffer.alloc(1024 * 1024))
+const SNAPSHOT = Array.from({ length: 30 }, () => Buffer.alloc(1024 * 1024))
 
 type Handler = UntypedRoute['websocketHandler']
 type Options = WebsocketOptions & { readonly schemas?: object }

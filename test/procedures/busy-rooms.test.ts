@@ -1,4 +1,4 @@
-// A room whose broadcasts exceed `maxBufferedBytes` while a client's snapshot is loading.
+// A room whose broadcasts exceed `maxBufferedBytes` and a burst while a client's snapshot is loading.
 import t from 'tap'
 import { typed } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'
@@ -15,7 +15,7 @@ async function loadSnapshot ({ websock }: App, broadcasts: number): Promise<stri
   return 'snapshot'
 }
 
-for (const [broadcasts, outcome, warnings] of [[10, 503, 1], [3, 'ok', 0]] as const) {
+for (const [broadcasts, outcome, warnings] of [[100, 503, 1], [50, 'ok', 0]] as const) {
   void t.test(`joins behind ${broadcasts} kB of broadcasts log ${warnings} warnings`, async (t) => {
     const watch = procedure.join({
       message: typed(),
@@ -45,7 +45,7 @@ void t.test('an init that holds too many broadcasts logs one warning', async (t)
     websocketHandler: {
       async init (_args, ws): Promise<unknown> {
         ws.subscribe('room')
-        return ws.push(await loadSnapshot(server.app, 10))
+        return ws.push(await loadSnapshot(server.app, 100))
       }
     }
   })

@@ -99,7 +99,7 @@ test('maxSubscriptions limits joins that subscribe to nothing', async (t) => {
   t.strictSame(replies(), ['1 ok', '2 ok', '3 409', '4 ok'])
 })
 
-test('maxBufferedBytes limits the broadcasts before the result of each join', async (t) => {
+test('maxBufferedBytes and a burst limit the broadcasts before the result of each join', async (t) => {
   let loaded = gate()
   const room = procedure.join({
     message: typed<number>(),
@@ -108,9 +108,9 @@ test('maxBufferedBytes limits the broadcasts before the result of each join', as
       await loaded.opened
     }
   })
-  // A small message counts as 64 bytes.
-  const { app, send, replies } = await start(t, { room }, { maxBufferedBytes: 10 * 64 })
-  for (const [ref, broadcasts] of [10, 10, 11].entries()) {
+  // A small message counts as 64 bytes, and in the burst as its frame plus 256.
+  const { app, send, replies } = await start(t, { room }, { maxBufferedBytes: 64 })
+  for (const [ref, broadcasts] of [1 + 4, 1 + 4, 1 + 5].entries()) {
     loaded = gate()
     await send({ $call: 'room', kind: 'join', ref })
     for (let sent = 0; sent < broadcasts; sent++) app.websock.broadcast('room', 0)
@@ -121,15 +121,11 @@ test('maxBufferedBytes limits the broadcasts before the result of each join', as
   t.strictSame(replies(), ['0 ok', '1 ok', '2 503'])
 })
 
-for (const [when, options, delayMs, expected] of [
-  ['in its first 5 s', {}, 5_000, 17],
-  ['after 5 s', {}, 5_001, 1],
-  ['with a rateLimit', { rateLimit: { messages: 100 } }, 0, 17]
-] as const) {
-  test(`a join may buffer ${expected} × maxBufferedBytes ${when}`, async (t, clock) => {
+for (const [when, delayMs] of [['when it is new', 0], ['later', 10_000]] as const) {
+  test(`a join may buffer 18 × maxBufferedBytes ${when}`, async (t, clock) => {
     const calls: Array<{ send (message: string): void }> = []
     const room = procedure.join({ handler (_input, call) { calls.push(call) } })
-    const { client, ws, send } = await start(t, { room }, { maxBufferedBytes: 100_000, ...options })
+    const { client, ws, send } = await start(t, { room }, { maxBufferedBytes: 100_000 })
     await send({ $call: 'room', kind: 'join', ref: 1 })
     await clock.advance(delayMs)
     client.stopReading()
@@ -137,6 +133,6 @@ for (const [when, options, delayMs, expected] of [
       calls[0]!.send('x'.repeat(25_000))
       await turns()
     }
-    t.equal(Math.round(ws.bufferedBytes / 100_000), expected)
+    t.equal(Math.round(ws.bufferedBytes / 100_000), 18)
   })
 }

@@ -30,19 +30,11 @@ test('the first messages of joins may exceed maxBufferedBytes', async (t) => {
   t.strictSame(await peer.rest(), [], 'the connection stays open')
 })
 
-const OVERFLOWS = [
-  ['above 16 times that limit', 160, 0],
-  ['five seconds after the joins', 60, 5_001]
-] as const
-
-for (const [when, count, delayMs] of OVERFLOWS) {
-  test(`they close the connection ${when}`, async (t, clock) => {
-    const { peer, sendAll } = await startJoins(t, count)
-    await clock.advance(delayMs)
-    await sendAll()
-    t.equal((await peer.client.closed).code, 1013)
-  })
-}
+test('they close the connection above the limit of a burst', async (t) => {
+  const { peer, sendAll } = await startJoins(t, 160)
+  await sendAll()
+  t.equal((await peer.client.closed).code, 1013)
+})
 
 test('no message follows one that has found no room', async (t) => {
   const calls: Array<{ send (message: string): void }> = []

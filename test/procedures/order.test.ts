@@ -226,7 +226,7 @@ void t.test('a rejected join receives none of its messages', async (t) => {
   t.strictSame([await peer.rest(), websock.stats().subscriptions], [['1 403'], 0])
 })
 
-void t.test('above maxBufferedBytes of held messages, only the waiting join fails', async (t) => {
+void t.test('above the limit on held messages, only the waiting join fails', async (t) => {
   const [proceed, subscribed] = [gate(), gate()]
   const { peer, websock, logs } = await start(t, buildRoom(proceed.opened, subscribed.open), {
     options: { maxBufferedBytes: 4_000 }
@@ -234,7 +234,7 @@ void t.test('above maxBufferedBytes of held messages, only the waiting join fail
   await peer.enter('room', 1)
   peer.join('room', 2, 'wait')
   await subscribed.opened
-  for (let count = 0; count < 4; count++) websock.broadcast('room', 'x'.repeat(1_000))
+  for (let count = 0; count < 4; count++) websock.broadcast('room', 'x'.repeat(30_000))
   const frames = (await peer.rest()).map((frame) => frame.slice(0, 9)).sort()
   t.strictSame(frames, ['2 503', ...Array(4).fill('broadcast')])
   proceed.open()

@@ -68,7 +68,7 @@ void t.test('the room beside a stream is limited too', async (t) => {
   const { peer, websock, untilBlocked } = await startDownload(t, 500_000)
   peer.stream('rows', 1)
   await untilBlocked()
-  for (let index = 0; index < 200; index++) websock.broadcast('board', 'y'.repeat(9_000))
+  for (let index = 0; index < 200; index++) websock.broadcast('board', 'y'.repeat(150_000))
   await turns()
   peer.client.socket.resume()
   t.equal((await peer.client.closed).code, 1013)
@@ -154,7 +154,7 @@ for (const window of [undefined, 1]) {
 void t.test('a join that keeps sending before its result fails, and is logged', async (t) => {
   const tail = procedure.join({
     async handler (_input, { send }) {
-      for (let line = 0; line < 20; line++) {
+      for (let line = 0; line < 100; line++) {
         send('x'.repeat(100))
         await turns()
       }
@@ -169,7 +169,7 @@ void t.test('a join that keeps sending before its result fails, and is logged', 
   t.match(logs[0], { level: 40, procedure: 'tail', msg: /more than `maxBufferedBytes`/ })
 })
 
-void t.test("a join's loop of call.send fails above 64 times maxBufferedBytes", async (t) => {
+void t.test("a join's loop of call.send fails above 64 times the limit and a burst", async (t) => {
   const tail = procedure.join({
     input: typed<number>(),
     message: typed(),
@@ -179,7 +179,7 @@ void t.test("a join's loop of call.send fails above 64 times maxBufferedBytes", 
     }
   })
   const { peer } = await start(t, { tail }, { options: { maxBufferedBytes: 1_024 } })
-  peer.join('tail', 1, 70)
+  peer.join('tail', 1, 90)
   t.equal(await replyTo(peer, 1), '1 503')
   peer.join('tail', 2, 60)
   t.equal(await replyTo(peer, 2), '2 ok')

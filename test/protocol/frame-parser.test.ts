@@ -279,3 +279,30 @@ void t.test('unmasks every length and alignment, and detects non-ASCII bytes', a
     }
   }
 })
+
+void t.test('skipPartialData drops one message, wherever the stream is cut', async (t) => {
+  const stream = Buffer.concat([
+    frame(1, 'é'.repeat(100)),
+    frame(1, Buffer.from('grü').subarray(0, 3), { fin: false }),
+    frame(9, 'ping'),
+    frame(0, Buffer.from('üße').subarray(1), { fin: false }),
+    frame(0, ' €'),
+    frame(2, 'binary'),
+    frame(8, Buffer.from([3, 232]))
+  ])
+  const all = parse([stream]).calls
+  const isMessage = (call: string): boolean => /^(text|binary)/.test(call)
+  for (let step = 1; step < stream.length; step++) {
+    const sink = new RecordingSink()
+    const parser = new FrameParser(sink)
+    let skipped = 0
+    for (let at = 0; at < stream.length; at += step) {
+      parser.push(Buffer.from(stream.subarray(at, at + step)))
+      if (parser.skipPartialData()) skipped++
+    }
+    const missing = all.filter((call) => !sink.calls.includes(call))
+    t.strictSame(
+      [sink.calls.length, missing.filter(isMessage).length], [all.length - skipped, skipped]
+    )
+  }
+})

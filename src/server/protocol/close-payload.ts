@@ -1,5 +1,7 @@
 import { isUtf8 } from 'node:buffer'
 import { closeCodes, isSendableCode } from '../../wire/close-codes.ts'
+import { MAX_CONTROL_FRAME_BYTES } from '../../wire/frame.ts'
+import { FIRST_BYTES, MASK_BIT } from './frame-header.ts'
 
 /** The content of a close frame. */
 export interface Closing {
@@ -35,4 +37,17 @@ export function buildClosePayload (code: number, reason: string): Buffer {
   payload.writeUInt16BE(code)
   payload.write(reason, 2)
   return payload
+}
+
+/**
+ * Whether bytes that cannot be parsed look as if they end with a client's close frame, which is the
+ * last frame that it sends. About one in 500 random chunks does too.
+ */
+export function endsWithCloseFrame (bytes: Buffer): boolean {
+  for (let length = 0; length <= MAX_CONTROL_FRAME_BYTES; length++) {
+    // Two header bytes and the four-byte masking key.
+    const at = bytes.length - length - 6
+    if (bytes[at] === FIRST_BYTES.close && bytes[at + 1] === (MASK_BIT | length)) return true
+  }
+  return false
 }

@@ -14,6 +14,9 @@ export const FIN = 0x80
 /** The bit that marks a compressed message, on its first frame (RFC 7692 §6). */
 export const RSV1 = 0x40
 
+/** The bit of the second header byte that marks a masked frame, as all of a client's are. */
+export const MASK_BIT = 0x80
+
 /** The first header byte of an unfragmented frame of each type: FIN and the opcode. */
 export const FIRST_BYTES = {
   text: FIN | OPCODES.text,

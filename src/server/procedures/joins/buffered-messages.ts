@@ -3,6 +3,7 @@ import type { Scope } from '../../connection/scopes/scope.ts'
 import type { Subscriptions } from '../../connection/scopes/subscriptions.ts'
 import { FST_WEBSOCK_MESSAGES_MISSED } from '../../errors.ts'
 import { LeanMap, LeanSet } from '../../maps.ts'
+import type { Burst } from '../../transport/burst.ts'
 import { OpenResult } from '../../transport/open-result.ts'
 import type { PreparedMessage } from '../../transport/prepared-message.ts'
 import type { CallScope } from '../call-scope.ts'
@@ -45,7 +46,10 @@ export class BufferedMessages {
   /** The joins whose messages count as their result. */
   readonly #results = new LeanMap<Recipient, OpenResult>()
   #buffered: Buffered[] = []
-  #isOverflowPending = false
+  /** The messages above `maxBufferedBytes`. They count until the buffer is within that again. */
+  #burst: Burst | undefined
+  /** The recipients whose joins are about to fail. */
+  #overflowed: Set<Recipient> | undefined
 
   constructor (connection: ConnectionCore, subscriptions: Subscriptions, total: BufferedBytes) {
     this.#connection = connection
@@ -68,9 +72,19 @@ export class BufferedMessages {
     }
     this.#buffered.push({ message, to, bytes })
     this.#total.bufferedBytes += bytes
-    const isFull = this.#total.bufferedBytes > this.#connection.limits.maxBufferedBytes
-    if (isFull && !this.#openResult(to)) this.#overflow(to)
+    if (this.#isFull && !this.#openResult(to) && !this.#addToBurst(message)) this.#overflow(to)
     return true
+  }
+
+  get #isFull (): boolean {
+    return this.#total.bufferedBytes > this.#connection.limits.maxBufferedBytes
+  }
+
+  #addToBurst (message: PreparedMessage): boolean {
+    this.#burst ??= this.#connection.transport.queue.startBurst(() => {
+      for (const { to, bytes } of this.#buffered) if (bytes > 0) this.#overflow(to)
+    })
+    return this.#burst.add(message.frame(undefined))
   }
 
   /**
@@ -102,6 +116,7 @@ export class BufferedMessages {
     this.#joining.delete(join)
     this.#results.delete(join)
     const all = this.#buffered
+    const due: Buffered[] = []
     this.#buffered = []
     for (const buffered of all) {
       const { to } = buffered
@@ -109,9 +124,15 @@ export class BufferedMessages {
       if (isWanted && this.#blockersOf(to).length > 0) this.#buffered.push(buffered)
       else {
         this.#total.bufferedBytes -= buffered.bytes
-        if (isWanted) this.#send(buffered)
+        if (isWanted) due.push(buffered)
       }
     }
+    // Before sending, or the messages would count twice.
+    if (this.#buffered.length === 0 || !this.#isFull) {
+      this.#burst?.end()
+      this.#burst = undefined
+    }
+    for (const buffered of due) this.#send(buffered)
     for (const each of this.#finishing.keys()) if (this.#finishing.delete(each)) each.finish()
   }
 
@@ -135,12 +156,12 @@ export class BufferedMessages {
 
   /** Deferred, because ending a call runs abort listeners, which pub/sub must not call. */
   #overflow (to: Recipient): void {
+    if (this.#overflowed?.has(to) === true) return
     if (typeof to !== 'string') to.logThrottled('warn', {}, SENDS_TOO_MUCH)
     else this.#blockersOf(to)[0]?.logThrottled('warn', { topic: to }, TOO_MANY_BROADCASTS)
-    if (this.#isOverflowPending) return
-    this.#isOverflowPending = true
+    ;(this.#overflowed ??= new Set()).add(to)
     queueMicrotask(() => {
-      this.#isOverflowPending = false
+      this.#overflowed?.delete(to)
       for (const join of this.#blockersOf(to)) join.revoke(new FST_WEBSOCK_MESSAGES_MISSED())
     })
   }

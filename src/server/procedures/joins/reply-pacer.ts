@@ -1,17 +1,7 @@
 import type { CallsOwner } from '../owner.ts'
 
-/** For this long after its start, the messages of a join belong to the burst that started it. */
-const BURST_MS = 5_000
-/** The additional room for a burst, as a multiple of `maxBufferedBytes`. */
-const BURST_FACTOR = 16
-
-/**
- * Called after a message of a join. Joins that start together also send their first messages
- * together, faster than a healthy client reads them.
- */
-export function makeRoomForBurst (connection: CallsOwner, joinStartedAt: number): void {
-  if (performance.now() - joinStartedAt <= BURST_MS) makeRoom(connection)
-}
+/** The additional room for replies, as a multiple of `maxBufferedBytes`. */
+const ROOM_FACTOR = 16
 
 /**
  * Paces the reply of a join under `slowPeer: 'drop'`, where no result pauses the mailbox. Otherwise
@@ -35,9 +25,8 @@ export class ReplyPacer {
   wait (): Promise<void> { return this.#connection.transport.queue.drainedOrDropped() }
 
   /** Called before the reply, and again for the messages that follow it. */
-  makeRoom (): void { makeRoom(this.#connection) }
-}
-
-function makeRoom ({ limits, transport }: CallsOwner): void {
-  transport.queue.extendBufferLimit(limits.maxBufferedBytes * BURST_FACTOR)
+  makeRoom (): void {
+    const { limits, transport } = this.#connection
+    transport.queue.extendBufferLimit(limits.maxBufferedBytes * ROOM_FACTOR)
+  }
 }
