@@ -256,7 +256,7 @@ void t.test('broadcasts are held only during the callback that subscribed', asyn
   }
 })
 
-/** Connects a client, and broadcasts 5,000 bytes to it while its `init` is still running. */
+/** Connects a client, and broadcasts 25,000 bytes to it while its `init` is still running. */
 async function overflowHeldBroadcasts (t: Teardown, slowPeer: 'close' | 'drop'): Promise<Client> {
   const snapshotLoaded = gate()
   const server = await startRoute(t, {
@@ -268,12 +268,12 @@ async function overflowHeldBroadcasts (t: Teardown, slowPeer: 'close' | 'drop'):
     handleIn: (_message, _state, ws) => ws.push(`dropped ${ws.droppedMessages}`)
   }, { maxBufferedBytes: 1024, slowPeer })
   const client = await connect(t, server.url('/'))
-  for (let n = 0; n < 10; n++) server.app.websock.broadcast('all', 'x'.repeat(500))
+  for (let n = 0; n < 50; n++) server.app.websock.broadcast('all', 'x'.repeat(500))
   snapshotLoaded.open()
   return client
 }
 
-void t.test('held broadcasts above maxBufferedBytes close the connection', async (t) => {
+void t.test('held broadcasts above the limit and a burst close the connection', async (t) => {
   const client = await overflowHeldBroadcasts(t, 'close')
   t.equal(await client.next(), 'snapshot')
   t.equal((await client.closed).code, 1013)
@@ -284,5 +284,5 @@ void t.test("slowPeer: 'drop' drops held broadcasts above maxBufferedBytes", asy
   t.equal(await client.next(), 'snapshot')
   client.send('count')
   for (let n = 0; n < 3; n++) await client.next()
-  t.equal(await client.next(), 'dropped 7')
+  t.equal(await client.next(), 'dropped 47')
 })

@@ -59,6 +59,11 @@ async function fillKernelBuffers (
   return sent
 }
 
+/** With `maxBufferedBytes: 1024`, fills the backlog and the burst, and loses further messages. */
+function overflow (broadcast: (message: string) => void): void {
+  for (let count = 0; count < 5; count++) broadcast(LONG)
+}
+
 void t.test('bufferedBytes includes a broadcast immediately', async (t) => {
   const grown: number[] = []
   const { client, broadcast } = await join(t, {}, (_message, ws) => {
@@ -113,7 +118,7 @@ void t.test('a broadcast from terminate follows the broadcasts of the same tick'
   slow.socket.pause()
   const slowContext = contexts.get('slow') as Context
   await fillKernelBuffers(slowContext, (message) => websock.broadcast('slow', message))
-  websock.broadcast('slow', 'too much')
+  overflow((message) => websock.broadcast('slow', message))
   websock.broadcast('other', '1')
   websock.broadcast('left', '2')
   await Promise.all([
@@ -125,7 +130,7 @@ void t.test('a broadcast from terminate follows the broadcasts of the same tick'
 
 void t.test('a slow peer that closes after an overflow receives one close frame', async (t) => {
   const { client, ws, broadcast } =
-    await join(t, { maxBufferedBytes: 1024 }, () => broadcast('too much'))
+    await join(t, { maxBufferedBytes: 1024 }, () => overflow(broadcast))
   client.socket.pause()
   await fillKernelBuffers(ws, broadcast)
   client.write(Buffer.concat([text('go'), closeFrame(1000)]))
@@ -139,7 +144,7 @@ void t.test('terminate runs promptly when a broadcast overflows its own sender',
   const options = { slowPeer: 'wait', maxBufferedBytes: 1024, maxMailboxLength: 2 } as const
   const { client, ws, reasons, broadcast } = await join(t, options, async (_message, ws) => {
     await fillKernelBuffers(ws, broadcast)
-    for (let n = 0; n < 5; n++) broadcast('too many')
+    overflow(broadcast)
   })
   client.socket.pause()
   client.write(text('go'))

@@ -8,14 +8,22 @@ import { closeFrame, openRaw, text } from '../helpers/raw.ts'
 import { startRoute } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 
+function numbered (count: number, bytes: number): Buffer[] {
+  return Array.from({ length: count }, (_none, index) => text(`${index}`.padEnd(bytes)))
+}
+
 /** Starts a route whose first message blocks the mailbox until `database.open()`. */
 async function startDevice (t: Test, options: WebsocketOptions = {}) {
   const database = gate()
   const handled: number[] = []
   const reasons: TerminateReason[] = []
   let socket!: Socket
+  let ws!: { send (message: string): boolean }
   const server = await startRoute(t, {
-    init ({ request }) { socket = request.raw.socket },
+    init ({ request }, context) {
+      socket = request.raw.socket
+      ws = context
+    },
     handleIn ({ data }) {
       return handled.push(Number(data)) === 1 ? database.opened : undefined
     },
@@ -27,8 +35,7 @@ async function startDevice (t: Test, options: WebsocketOptions = {}) {
 
   /** Sends numbered messages and `last`. Resolves when the server has read them, or stopped. */
   async function upload (count: number, bytes: number, last = closeFrame(4000)): Promise<void> {
-    const frames = Array.from({ length: count }, (_none, index) => text(`${index}`.padEnd(bytes)))
-    const all = Buffer.concat([...frames, last])
+    const all = Buffer.concat([...numbered(count, bytes), last])
     const end = socket.bytesRead + all.length
     raw.write(all)
     await until(() => socket.bytesRead === end || socket.isPaused())
@@ -42,7 +49,7 @@ async function startDevice (t: Test, options: WebsocketOptions = {}) {
     t.equal(handled.findIndex((number, index) => number !== index), -1, 'in order')
     return { handled: handled.length, reasons, warnings, summary: server.logs.find(isLast) as any }
   }
-  return { raw, socket, logs: server.logs, upload, finish }
+  return { raw, socket, ws, logs: server.logs, upload, finish }
 }
 
 for (const seed of [undefined, 1, 2]) {
@@ -58,6 +65,19 @@ for (const seed of [undefined, 1, 2]) {
     t.strictSame(warnings, [])
   })
 }
+
+const skip = process.platform !== 'linux' && 'other systems discard the data at a reset'
+
+void t.test('a burst survives a write that fails before it is read', { skip }, async (t) => {
+  const { raw, ws, finish } = await startDevice(t)
+  raw.write(Buffer.concat([...numbered(200, 100), closeFrame(4000)]))
+  raw.socket.resetAndDestroy()
+  ws.send('tick')
+  const { handled, reasons, warnings } = await finish()
+  t.equal(handled, 200)
+  t.strictSame(reasons, [{ type: 'remote', code: 4000, reason: '' }])
+  t.strictSame(warnings, [])
+})
 
 void t.test('a FIN does not overtake the messages that were read ahead', async (t) => {
   const { raw, socket, upload, finish } = await startDevice(t)

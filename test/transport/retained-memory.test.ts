@@ -1,7 +1,6 @@
 import t, { type Test } from 'tap'
 import { constants, deflateRawSync } from 'node:zlib'
 import { randomBytes } from 'node:crypto'
-import type { Socket } from 'node:net'
 import type { WebsocketContext, WebsocketOptions } from '../../src/index.ts'
 import { exhaustBufferPool, KIB, MIB, retainedBy } from '../helpers/memory.ts'
 import { frame, openRaw, type RawClient } from '../helpers/raw.ts'
@@ -20,7 +19,6 @@ type Context = WebsocketContext<string | Uint8Array, unknown, unknown>
 interface Peer {
   readonly client: RawClient
   readonly ws: Context
-  readonly socket: Socket
 }
 
 interface Fixture {
@@ -31,8 +29,8 @@ interface Fixture {
 async function start (t: Test, options: WebsocketOptions): Promise<Fixture> {
   let latest: Omit<Peer, 'client'>
   const { app, port } = await startRoute(t, {
-    init ({ request }, ws) {
-      latest = { ws: ws as never, socket: request.raw.socket }
+    init (_args, ws) {
+      latest = { ws: ws as never }
     },
     // Never settles before the connection closes, so the first message stays in use.
     handleIn: (message, _state, ws) => new Promise((resolve) => {
@@ -152,10 +150,11 @@ void t.test('a queued result does not retain the buffers that its messages view'
 })
 
 /** Writes bytes, and waits until the server has read them. */
-async function deliver ({ client, socket }: Peer, bytes: Buffer): Promise<void> {
-  const expected = socket.bytesRead + bytes.length
+async function deliver ({ client, ws }: Peer, bytes: Buffer): Promise<void> {
+  const bytesParsed = (): number => ws.server.websock.stats().routes['/']?.bytesReceived ?? NaN
+  const expected = bytesParsed() + bytes.length
   client.write(bytes)
-  await until(() => socket.bytesRead === expected)
+  await until(() => bytesParsed() === expected)
 }
 
 const fragment = (opcode: number, size: number): Buffer =>

@@ -1,6 +1,7 @@
 import type { Duplex } from 'node:stream'
 import type { EventLoop, TickTask } from '../event-loop.ts'
 import { QUEUED_OVERHEAD_BYTES } from './backlog.ts'
+import { readUnreadInput } from './unread-input.ts'
 
 /**
  * How many frames of a closed socket may enter a mailbox that is full. Each takes far more memory
@@ -27,7 +28,7 @@ export interface AheadReader {
 export class ReadAhead implements TickTask {
   /** Whether the peer's FIN has come behind the chunks. */
   hasEnded = false
-  /** Whether the socket had to be paused when it closed, so that the kernel may have held more. */
+  /** Whether it was full when the socket closed, so that the kernel may have held more. */
   wasFullAtClose = false
   readonly #socket: Duplex
   readonly #loop: EventLoop
@@ -35,6 +36,8 @@ export class ReadAhead implements TickTask {
   #chunks: Buffer[] = []
   /** The size of the chunks, plus the overhead of each. */
   #cost = 0
+  /** What `salvage` has read. It follows the socket's own buffer. */
+  readonly #salvaged: Buffer[] = []
   #isPaused = true
   #isClosed = false
   #framesAfterClose = 0
@@ -45,6 +48,7 @@ export class ReadAhead implements TickTask {
     this.#reader = reader
   }
 
+  get #isFull (): boolean { return this.#cost >= this.#reader.maxAheadBytes }
   get isEmpty (): boolean { return this.#chunks.length === 0 }
   /** Whether the remaining frames of a closed socket must be discarded. */
   get hasOverflowed (): boolean { return this.#framesAfterClose > MAX_FRAMES_AFTER_CLOSE }
@@ -66,8 +70,8 @@ export class ReadAhead implements TickTask {
   }
 
   endTick (): void {
-    // The chunks of a destroyed socket are left to `close`.
-    while (!this.#isPaused && !this.#socket.destroyed) {
+    // The chunks of a failed socket are left to `close`.
+    while (!this.#isPaused && !this.#socket.destroyed && !this.#socket.errored) {
       const chunk = this.#chunks.shift()
       if (chunk === undefined) {
         this.#isPaused = true
@@ -79,18 +83,28 @@ export class ReadAhead implements TickTask {
     }
   }
 
-  /** Call it when the socket has closed. Removes and returns all chunks. */
-  close (): Buffer[] {
+  /** Call it in the tick in which a write has failed. Reads what the kernel still holds. */
+  salvage (): void {
+    while (!this.#isFull) {
+      const chunk = readUnreadInput(this.#socket)
+      if (chunk === undefined) return
+      this.#salvaged.push(chunk)
+      this.#cost += chunk.length + QUEUED_OVERHEAD_BYTES
+    }
+  }
+
+  /** Call it when the socket has closed. Returns all input, with what the socket has `buffered`. */
+  close (buffered: Buffer): Buffer {
     this.#isClosed = true
-    this.wasFullAtClose = !this.isEmpty && !this.hasEnded && this.#socket.isPaused()
-    return this.#chunks.splice(0)
+    this.wasFullAtClose = this.#cost > 0 && this.#isFull && !this.hasEnded
+    return Buffer.concat([...this.#chunks.splice(0), buffered, ...this.#salvaged.splice(0)])
   }
 
   /** Counts a frame that is parsed although the connection has paused. */
   countExcessFrame (): void { if (this.#isClosed) this.#framesAfterClose++ }
 
   #throttle (): void {
-    if (this.#cost >= this.#reader.maxAheadBytes) this.#socket.pause()
+    if (this.#isFull) this.#socket.pause()
     else this.#socket.resume()
   }
 }
