@@ -1,4 +1,4 @@
-// A room whose broadcasts exceed `maxBufferedBytes` and a burst while a client's snapshot is loading.
+// A room whose broadcasts exceed the limit and a burst while a client's snapshot is loading.
 import t from 'tap'
 import { typed } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'

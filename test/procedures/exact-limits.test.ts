@@ -99,7 +99,7 @@ test('maxSubscriptions limits joins that subscribe to nothing', async (t) => {
   t.strictSame(replies(), ['1 ok', '2 ok', '3 409', '4 ok'])
 })
 
-test('maxBufferedBytes and a burst limit the broadcasts before the result of each join', async (t) => {
+test('the buffer and a burst limit the broadcasts before the result of each join', async (t) => {
   let loaded = gate()
   const room = procedure.join({
     message: typed<number>(),

@@ -11,8 +11,8 @@ interface SocketInternals {
 
 /**
  * Reads the next chunk that the kernel holds for a socket whose write has just failed. Node closes
- * such a socket in the next tick, without reading it. Returns undefined at the end, and for a stream
- * without a descriptor or with TLS.
+ * such a socket in the next tick, without reading it. Returns undefined at the end, and for a
+ * stream without a descriptor or with TLS.
  */
 export function readUnreadInput (socket: Duplex): Buffer | undefined {
   const { encrypted, _handle: handle } = socket as SocketInternals
