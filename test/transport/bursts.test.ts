@@ -110,8 +110,6 @@ for (const slowPeer of ['close', 'wait'] as const) {
       await sendEach(20, PHOTO, (message) => send(websock, member, message))
       t.equal(member.code, 1013)
       t.strictSame(await readNumbers(member), upTo(18))
-      member.client.reset()
-      await turns()
       t.equal(reserved(), 0)
     })
   }

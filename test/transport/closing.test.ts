@@ -107,6 +107,19 @@ for (const limit of ['maxConnections', 'maxConnectionsPerKey']) {
   })
 }
 
+exactTest('a goodbye that is answered immediately still gets its unsent data', async (t) => {
+  const { app } = await startRoute(t, {
+    handleIn: (_message, _state, ws) => ws.push(Buffer.alloc(200_000))
+  })
+  const client = await connectManually(t, app, {}, `/?${TOKEN}`)
+  client.stopReading()
+  await client.send(text('export'))
+  await client.send(GOODBYE)
+  await client.read()
+  t.equal(client.frames()[1]?.payload.length, 200_000)
+  t.equal(client.closeCode, 1000)
+})
+
 // ── an unfinished message
 
 exactTest('a message that is unfinished at the close timeout counts once', async (t, clock) => {
