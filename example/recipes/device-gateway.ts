@@ -36,9 +36,7 @@ export const deviceGateway: FastifyPluginAsyncTypebox<GatewayOptions> = async (a
       codec: jsonAndBytes,
       maxMessageBytes: 32_768,
       heartbeatIntervalMs: 15_000,
-      heartbeatTimeoutMs: 10_000,
-      // The time to save a replaced connection's backlog. Keep it below `drain.timeoutMs` (30 s).
-      terminateTimeoutMs: 25_000
+      heartbeatTimeoutMs: 10_000
     },
     async preHandler (request, reply) {
       const token = bearerTokenOf(request)
