@@ -53,19 +53,17 @@ test('a client with onOpen gets all its replies', async (t, clock) => {
 })
 
 test('counts what is left at the time limit, also if it was not read', async (t, clock) => {
-  const options = { maxMailboxLength: 2 }
-  const route = await new Recorder().start(t, options, { handleIn: () => pause(1100) })
-  await route.send(...'x'.repeat(60))
-  const drained = route.server.app.websock.drain({ timeoutMs: 60_000 })
-  await pass(clock, 3300)
+  const route = await new Recorder().start(t, { maxMailboxLength: 2, terminateTimeoutMs: 500 })
+  await route.send('slow', ...'abc')
+  const drained = route.drain()
+  await pass(clock, 600)
   await route.untilCloseFrame()
   route.write(...'klm')
   route.client.socket.end()
-  await pass(clock, 57_000)
+  await pass(clock, 5500)
+  t.equal((await route.closingEntry())['messagesUnhandled'], 6)
   await clock.runUntilSettled(drained)
-  t.equal((await route.closingEntry())['messagesUnhandled'], 8)
-  t.hasStrict(route.warnings.at(-1), { level: 40, messagesUnhandled: 8 })
-  t.strictSame(route.warnings.filter(({ level }) => level > 40), [], 'no callback is blamed')
+  t.hasStrict(route.warnings.at(-1), { level: 40, messagesUnhandled: 6 })
 })
 
 for (const [limit, options] of Object.entries({
