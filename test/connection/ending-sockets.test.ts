@@ -102,9 +102,23 @@ const TRIGGERS: Readonly<Record<string, Trigger>> = {
 }
 const PATHS = Object.keys(TRIGGERS)
 
-function closeCodeOf ({ trigger, handler }: Case): number | undefined {
-  if (trigger !== 'the peer sends FIN') return TRIGGERS[trigger]?.code
-  return handler === 'returns a stop' ? 4000 : handler === 'throws' ? 1011 : undefined
+/** How a callback ends the connection, if nothing else has. */
+const OWN_ENDINGS: Partial<Record<Case['handler'], Pick<Trigger, 'reason' | 'code'>>> = {
+  'returns a stop': { reason: { type: 'normal' }, code: 4000 },
+  throws: { reason: { type: 'error', code: 1011 }, code: 1011 }
+}
+
+/** A drain is only a plan. */
+function reasonOf ({ trigger, handler }: Case): object | undefined {
+  const own = trigger === 'the server drains' ? OWN_ENDINGS[handler] : undefined
+  return (own ?? TRIGGERS[trigger])?.reason
+}
+
+/** In these cases, no close frame precedes the end of the running callback. */
+function closeCodeOf ({ trigger, handler, stream }: Case): number | undefined {
+  const isStillOpen = trigger === 'the peer sends FIN' ||
+    (trigger === 'the server drains' && stream === 'TCP with receipts')
+  return ((isStillOpen ? OWN_ENDINGS[handler] : undefined) ?? TRIGGERS[trigger])?.code
 }
 
 /** The record of one connection, from its handler and its socket. Times in ms. */
@@ -266,25 +280,26 @@ async function perform (
   const byThePeer = /closes|FIN|resets/.test(one.trigger)
   // After a close by the peer, the messages behind the callback delay this until they stall.
   await passTimeUntil('the signal is not aborted', () => trace.abortedAt > 0)
-  if (one.handler === 'never returns') {
-    await passTimeUntil('terminate is not called', () => trace.reasons.length > 0)
-  } else {
-    trace.release()
-    await wait('terminate is not called', () => trace.reasons.length > 0)
-  }
+  const isDrain = one.trigger === 'the server drains'
+  if (one.handler !== 'never returns') trace.release()
+  const needsTime = one.handler === 'never returns' || isDrain
+  const untilDone = needsTime ? passTimeUntil : wait
+  await untilDone('terminate is not called', () => trace.reasons.length > 0)
   // A flooding peer may lose the close frame to a TCP reset.
   const code = one.peer === 'reads' ? closeCodeOf(one) : undefined
   if (code !== undefined) await wait('no close frame', () => peer.closeCode() !== undefined)
   await passTimeUntil('the socket is not closed', () => trace.socket?.closed !== false)
   // A second terminate, or a message that is handled after it, would happen now.
   for (let i = 0; i < 5; i++) await turn()
-  t.match(trace.reasons, [trigger.reason], `${label}: reason`)
+  t.match(trace.reasons, [reasonOf(one)], `${label}: reason`)
   t.equal(trace.reasons.length, 1, `${label}: terminate is called once`)
   const idle = one.handler === 'is idle'
-  const rest = idle || (byThePeer && one.handler === 'runs') ? ['m1', 'm2'] : []
+  // A client with receipts gets its queue back instead.
+  const keepsQueue = byThePeer || (isDrain && one.stream !== 'TCP with receipts')
+  const rest = idle || (keepsQueue && one.handler === 'runs') ? ['m1', 'm2'] : []
   t.strictSame(trace.handled, ['work', ...rest], `${label}: handled`)
   // A drain waits for the running callback before it starts closing.
-  const waits = one.handler === 'never returns' && one.trigger !== 'the server drains'
+  const waits = one.handler === 'never returns' && !isDrain
   const minMs = waits ? TERMINATE_TIMEOUT_MS / (byThePeer ? 2 : 1) : 0
   t.ok(trace.terminatedAt - trace.abortedAt >= minMs, `${label}: terminate comes in time`)
   if (one.peer !== 'reads') return
