@@ -26,6 +26,8 @@ export interface FinishingOwner extends ConnectionCore {
 export class Finishing {
   /** Whether items were delivered before the latest check, and more are queued. */
   isDelivering = false
+  /** Set when a stall has aborted the tasks, until the next message begins. */
+  hasStalled = false
   readonly #connection: FinishingOwner
   readonly #timeout: WorkTimeout
   /** Whether half of the time limit has passed. */
@@ -72,7 +74,7 @@ export class Finishing {
   /** Gives a new message or task as much time for its tasks and questions as earlier ones had. */
   workStarts (): void {
     const { askedQuestions, tasks, transport } = this.#connection
-    if (this.#timeout.hasStalled) this.renew()
+    if (this.hasStalled) this.renew()
     if (tasks.restartGracePeriod() && transport.queue.open) askedQuestions?.reopen()
   }
 
@@ -86,11 +88,12 @@ export class Finishing {
     const waits = this.#messagesWaiting > 0 || transport.mayHaveUnread
     this.#begunAtLastCheck = this.#messagesBegun
     if (!hasAdvanced || !(callbackRuns || waits)) return
-    const { hasStalled, leftMs } = timeout
+    const { leftMs } = timeout
     timeout.advance()
     timeout.restart()
     // The calls and tasks of the remaining messages need the time too.
-    if (hasStalled || timeout.leftMs > leftMs) tasks.startGracePeriod(timeout.leftMs)
+    if (this.hasStalled || timeout.leftMs > leftMs) tasks.startGracePeriod(timeout.leftMs)
+    this.hasStalled = false
   }
 
   get #messagesBegun (): number { return this.#connection.messagesRead - this.#messagesWaiting }

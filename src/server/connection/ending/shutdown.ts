@@ -122,6 +122,7 @@ export class Shutdown implements Work {
   onCheck (): void { this.finishing?.renew() }
 
   onStall (): void {
+    if (this.finishing !== undefined) this.finishing.hasStalled = true
     this.#termination.abortStalledWork()
     // After a gap, the client must not stay with a view or an access that may be outdated.
     const isOverdue = this.#isRestarting && !this.#awaitsWrites

@@ -48,7 +48,6 @@ export class WorkTimeout {
 
   /** The time until work that would lose nothing is given up. */
   get leftMs (): number { return Math.min(this.#expiresAt, this.#endsAt) - this.#loop.now() }
-  get hasStalled (): boolean { return this.#loop.now() >= this.#stallsAt }
 
   /** Records progress. */
   advance (): void { this.#advancedAt = this.#loop.now() }
@@ -65,7 +64,7 @@ export class WorkTimeout {
   stop (): void { this.#timer.stop() }
 
   get #halfMs (): number { return this.#timeoutMs / 2 }
-  get #stallsAt (): number { return this.#advancedAt + this.#stallMs }
+  get #untilStallMs (): number { return this.#advancedAt + this.#stallMs - this.#loop.now() }
 
   /** When the work is given up, whatever that loses. */
   get #endsAt (): number {
@@ -76,7 +75,7 @@ export class WorkTimeout {
 
   /** Never waits longer than half of the timeout, so that a new limit needs no new timer. */
   #startTimer (maxMs = Infinity): StallAwareTimeout {
-    const untilStallMs = this.hasStalled ? Infinity : this.#stallsAt - this.#loop.now()
+    const untilStallMs = this.#untilStallMs > 0 ? this.#untilStallMs : Infinity
     const ms = Math.min(this.#halfMs, this.leftMs, untilStallMs, maxMs)
     return new StallAwareTimeout(this.#loop, Math.max(0, ms), () => this.#check())
   }
@@ -84,7 +83,7 @@ export class WorkTimeout {
   #check (): void {
     const work = this.#work
     work.onCheck?.()
-    const { hasStalled } = this
+    const hasStalled = this.#untilStallMs <= 0
     if ((hasStalled || this.leftMs <= 0) && work.wouldLose()) this.restart()
     if (this.leftMs <= 0) return work.onTimeout(this.#loop.now() - this.#advancedAt < this.#halfMs)
     // First, because the work may stop it.
