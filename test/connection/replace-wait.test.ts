@@ -56,7 +56,7 @@ for (const place of ['local', 'remote'] as const) {
     }
   }
 
-  test(`a hung message and a hung terminate each get their timeout (${place})`, async (t, clock) => {
+  test(`a hung message and a hung terminate add up (${place})`, async (t, clock) => {
     const { local, replace } = await start(t, clock, { handleIn: hang, terminate: hang })
     await local.client.send(text('work'))
     t.strictSame(await replace(place), [10, false])
