@@ -1,9 +1,15 @@
 import type { FastifyReply } from 'fastify'
+import type { CleanupTimeout } from '../event-loop.ts'
 import { writeLog } from '../log.ts'
-import { makeSettleable } from './awaited-reply.ts'
+import { makeEndable } from './awaited-reply.ts'
 
-/** As in nginx. It is never sent. */
-const CLIENT_CLOSED_REQUEST = 499
+/** How an upgrade has ended without the 101. */
+export interface Abandonment {
+  /** The status that onResponse hooks see. */
+  readonly status: number
+  /** Starts the time limit for a response that is still in its hooks or its error handler. */
+  readonly startTimeout: (task: () => void) => CleanupTimeout
+}
 
 /**
  * Follows the Fastify reply of an upgrade on a WebSocket route.
@@ -13,20 +19,22 @@ const CLIENT_CLOSED_REQUEST = 499
  */
 export class WatchedReply {
   readonly #reply: FastifyReply
+  readonly #end: () => void
   #hasBegun = false
   #hasPassedHooks = false
+  #isReleased = false
   #hasFinished = false
-  /** Set once the upgrade has ended without the 101: the status that onResponse hooks see. */
-  #lateStatus: number | undefined
-  /** Set if the route's handler has returned before the response was sent. */
-  #settle: (() => void) | undefined
+  #abandonment: Abandonment | undefined
+  #timeout: CleanupTimeout | undefined
 
   /** Wraps `reply.send`, through which redirects and thrown errors pass too. */
   constructor (reply: FastifyReply, onError: (error: Error) => void) {
     this.#reply = reply
+    this.#end = makeEndable(reply)
     const { send } = reply
     reply.send = (...args) => {
       this.#hasBegun = true
+      this.#limitLateResponse()
       if (args[0] instanceof Error) onError(args[0])
       return send.apply(reply, args)
     }
@@ -38,17 +46,27 @@ export class WatchedReply {
   /** Notes that the last onSend hook has left the response to Node. */
   passHooks (): void { this.#hasPassedHooks = true }
 
-  /** Makes a reply that is not yet sent settle in `release`, for a wrapper that awaits it. */
-  makeSettleable (): void { this.#settle ??= makeSettleable(this.#reply) }
+  /** Takes the result of an async wrapper of the handler, and returns what Fastify should send. */
+  filterResult (result: unknown): unknown {
+    // Fastify sends no empty response to a client that has left, so nothing else would follow.
+    if (result === undefined && !this.#hasBegun && this.#abandonment !== undefined) this.drop()
+    return this.#isReleased ? undefined : result
+  }
 
-  /** Stops Fastify from sending anything more, and lets the wrappers of the handler continue. */
+  /** Stops Fastify from sending anything more, and lets whatever awaits the reply continue. */
   release (): void {
-    this.#reply.hijack()
-    this.#settle?.()
+    if (this.#isReleased) return
+    this.#isReleased = true
+    this.#timeout?.stop()
+    this.#end()
   }
 
   /** Notes that Node has sent the response, so that Fastify ends the request itself. */
-  markFinished (): void { this.#hasFinished = true }
+  markFinished (): void {
+    this.#hasFinished = true
+    // Fastify's `reply.then` would wait until the client closes its socket.
+    this.release()
+  }
 
   /** Ends the request, once: Fastify logs its completion, and runs the onResponse hooks. */
   finish (): void {
@@ -58,14 +76,12 @@ export class WatchedReply {
     if (this.#reply.raw.listenerCount('finish') > 1) process.nextTick(emitFinish, this.#reply)
   }
 
-  /**
-   * Called when the upgrade has ended without the 101. Hooks that are running may finish. `status`
-   * is what the client has received instead, if anything.
-   */
-  abandon (status: number = CLIENT_CLOSED_REQUEST): void {
-    this.#lateStatus = status
+  /** Called when the upgrade has ended without the 101. Hooks that are running may finish. */
+  abandon (abandonment: Abandonment): void {
+    this.#abandonment = abandonment
     const { raw, sent } = this.#reply
     if (sent || this.#hasPassedHooks) return this.drop()
+    this.#limitLateResponse()
     // Fastify skips the onSend hooks after they have failed repeatedly, and a hook can use `raw`.
     for (const name of ['end', 'destroy'] as const) {
       const original = raw[name]
@@ -82,9 +98,22 @@ export class WatchedReply {
     if (payload !== undefined) discard(payload)
     this.release()
     // A second response after the 101 must not end the request while `init` runs.
-    if (this.#lateStatus === undefined || this.#hasFinished) return
-    this.#reply.raw.statusCode = this.#lateStatus
+    if (this.#abandonment === undefined || this.#hasFinished) return
+    this.#reply.raw.statusCode = this.#abandonment.status
     this.finish()
+  }
+
+  /**
+   * A response may never reach the last onSend hook: a hook can hang, and Fastify sends nothing
+   * for an async error handler that returns nothing after a disconnect.
+   *
+   * The steps before the response have no limit. One that waits for a pool would get its client
+   * after the onResponse hook that should return it.
+   */
+  #limitLateResponse (): void {
+    if (this.#abandonment === undefined || !this.#hasBegun || this.#isReleased) return
+    this.#timeout ??= this.#abandonment.startTimeout(() => this.drop())
+    this.#timeout.unref()
   }
 }
 

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { RouteOptions } from 'fastify'
 
 type Hook = (...args: never[]) => unknown
-type HookName = 'onRequest' | 'preHandler' | 'onSend' | 'onError'
+type HookName = 'onRequest' | 'preValidation' | 'preHandler' | 'onSend' | 'onError'
 
 const UNSUPPORTED = 'fastify-websock cannot add its checks to a route in this version of ' +
   'Fastify: update fastify-websock, or use an earlier Fastify'

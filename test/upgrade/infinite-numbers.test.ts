@@ -1,0 +1,47 @@
+import t, { type Test } from 'tap'
+import { connect } from '../helpers/client.ts'
+import { exchange, handshake } from '../helpers/raw.ts'
+import { startServer } from '../helpers/server.ts'
+
+const rows = { type: 'integer', minimum: 1, maximum: 100 }
+const properties = {
+  rows,
+  pages: { type: 'array', items: rows },
+  since: { type: 'number', minimum: 0 },
+  name: { type: 'string', maxLength: 8 }
+}
+
+function start (t: Test) {
+  return startServer(t, (app) => {
+    app.get('/:rows', {
+      schema: {
+        params: { type: 'object', properties: { rows } },
+        querystring: { type: 'object', properties }
+      },
+      websocketHandler: { init: ({ query }, ws) => ws.push(Object.values(query as object).join()) }
+    })
+  })
+}
+
+const REJECTED = {
+  '/1?rows=1e999': 'querystring/rows must be <= 100',
+  '/1?rows=-Infinity': 'querystring/rows must be >= 1',
+  '/1?pages=1&pages=1e999': 'querystring/pages/1 must be <= 100',
+  '/1?since=-1e999': 'querystring/since must be >= 0',
+  '/1?name=Infinity&rows=1e999': 'querystring/rows must be <= 100',
+  '/1e999': 'params/rows must be <= 100'
+}
+
+void t.test('a limit in the URL also holds for a number that would be infinite', async (t) => {
+  const { port } = await start(t)
+  for (const [path, message] of Object.entries(REJECTED)) {
+    const { status, body } = await exchange(t, port, handshake(path))
+    t.strictSame([status, JSON.parse(body).message], [400, message], path)
+  }
+})
+
+void t.test('such a value arrives unchanged if it violates no limit', async (t) => {
+  const { url } = await start(t)
+  const client = await connect(t, url('/1?since=Infinity&name=1e999&rows=5'))
+  t.equal(await client.next(), 'Infinity,1e999,5')
+})
