@@ -124,6 +124,44 @@ for (const [name, owner] of Object.entries({ globalThis, 'node:timers': timers }
   }
 }
 
+/** Each installs a fake that never runs its tasks. */
+const SCHEDULING_FAKES: Record<string, () => unknown> = {
+  'the global setImmediate': () => mock.method(globalThis, 'setImmediate', () => {}),
+  'process.nextTick': () => { process.nextTick = () => {} },
+  'all timers of node:test': () => mock.timers.enable()
+}
+
+for (const [title, install] of Object.entries(SCHEDULING_FAKES)) {
+  void t.test(`connections run if a test has faked ${title} during the import`, async (t) => {
+    const { nextTick } = process
+    install()
+    const plugin = loadPluginAgain()
+    process.nextTick = nextTick
+    mock.reset()
+    await assertTakesTurns(t, plugin)
+  })
+}
+
+void t.test('connections run under a fake setImmediate from before the import', async (t) => {
+  mock.method(globalThis, 'setImmediate', () => {})
+  await assertTakesTurns(t, loadPluginAgain())
+})
+
+/** Each message uses up the connection's time slice, and its reply needs a turn of the mailbox. */
+async function assertTakesTurns (t: Test, plugin: typeof websock): Promise<void> {
+  const { client } = await start(t, {
+    handleIn (message, _state, ws) {
+      for (const began = performance.now(); performance.now() - began < 6;);
+      ws.post(message)
+    },
+    handleInfo: (info, _state, ws) => ws.push(info as string)
+  }, plugin)
+  for (const message of ['one', 'two', 'three', 'four']) {
+    client.send(message)
+    t.equal(await client.next(), message)
+  }
+}
+
 const MODULE_MOCKS = {
   'is empty': {},
   'has only setTimeout': { setTimeout },
