@@ -1,7 +1,8 @@
 import { MAX_TIMER_MS } from '../server/event-loop.ts'
+import { nextTurn } from '../server/real-scheduling.ts'
 
 // Captured at import, so that the timeouts of the helpers still work under a user's fake timers.
-const { clearTimeout, setImmediate, setTimeout } = globalThis
+const { clearTimeout, setTimeout } = globalThis
 // Unlike `performance.now`, no fake clock replaces it.
 const uptime = process.uptime.bind(process)
 
@@ -18,5 +19,5 @@ export function after (ms: number, task: () => void): () => void {
 
 /** Resolves after pending I/O callbacks have run, like `setImmediate`. */
 export async function turn (): Promise<void> {
-  await new Promise<void>((resolve) => { setImmediate(resolve) })
+  await new Promise<void>((resolve) => { nextTurn(resolve) })
 }
