@@ -40,6 +40,15 @@ function start (t: Test, [route, ...shared]: Case) {
 
 const refusal = (message: RegExp) => ({ code: 'FST_WEBSOCK_INVALID_SCHEMA', message })
 
+const untyped = () => ({
+  $id: 'Person', properties: { name: { maxLength: 9 }, tags: { items: { minimum: 0 } } }
+})
+const withTypedItems = () => {
+  const schema = untyped()
+  Object.assign(schema.properties.tags.items, { type: 'number' })
+  return schema
+}
+
 const AMBIGUOUS: Record<string, Case> = {
   receive: [messages({ receive: Trees })],
   send: [messages({ send: Trees })],
@@ -54,6 +63,11 @@ const AMBIGUOUS: Record<string, Case> = {
   'a spread as the whole schema': [join({ input: Me }), Person],
   'a copy that adds a missing type':
     [join({ input: { $id: 'Person', type: 'object' } }), { $id: 'Person' }],
+  'a copy that adds the type which a serializer would infer':
+    [messages({ receive: { ...untyped(), type: 'object' } }), untyped()],
+  'such a copy of a shared schema that is also sent':
+    [join({ input: { ...untyped(), type: 'object' }, output: reference }), untyped()],
+  'a copy that adds such a type to a part': [join({ input: withTypedItems() }), untyped()],
   'an extended builder':
     [join({ input: S.object().prop('age', S.integer()).extend(FluentPerson) }), FluentPerson],
   'two shared schemas that contain them': [
@@ -91,9 +105,6 @@ const Module = Type.Module({
 })
 const { properties, ...keywords } = Person
 const Code = { $id: 'Code', type: ['string'], nullable: true }
-const untyped = () => ({
-  $id: 'Person', properties: { name: { maxLength: 9 }, tags: { items: { minimum: 0 } } }
-})
 const withRole = (role: object) => ({ ...Person, properties: { role } })
 const UNAMBIGUOUS: Record<string, Case> = {
   'a copy into which the serializer writes types': [join({ output: untyped() }), untyped()],
@@ -129,6 +140,24 @@ for (const [name, given] of Object.entries(UNAMBIGUOUS)) {
     t.strictSame((await start(t, given)).logs, [])
   })
 }
+
+void t.test('the types that the serializer has written into a copy do not count', async (t) => {
+  const both = untyped()
+  await t.resolves(start(t, [messages({ receive: both, send: both }), both]))
+  await t.resolves(start(t, [join({ input: untyped(), output: reference }), untyped()]))
+})
+
+void t.test('the types that an HTTP response has written into a copy do not count', async (t) => {
+  const schema = untyped()
+  // The second app shares a copy that has those types.
+  for (const title of ['first app', 'second app']) {
+    await t.resolves(startServer(t, (app) => {
+      app.addSchema(schema)
+      app.get('/rest', { schema: { response: { 200: schema } } }, async () => ({}))
+      app.get('/', messages({ receive: schema }) as never)
+    }), title)
+  }
+})
 
 void t.test('names each ambiguous id', async (t) => {
   const send = union(Me, reference, { ...Me, $id: 'Guest' }, { $ref: 'Guest#' })

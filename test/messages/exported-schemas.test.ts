@@ -48,7 +48,8 @@ const LIBRARY_SCHEMAS: Record<string, object> = {
   zod: User,
   valibot: v.object({ name: v.string() }),
   ArkType: type({ name: 'string' }),
-  'a Standard Schema with a bare prototype': Object.create({ __proto__: null, ...STANDARD })
+  'a Standard Schema with a bare prototype': Object.create({ __proto__: null, ...STANDARD }),
+  'a Standard Schema that is a plain object': STANDARD
 }
 
 for (const [title, schema] of Object.entries(LIBRARY_SCHEMAS)) {
@@ -58,8 +59,8 @@ for (const [title, schema] of Object.entries(LIBRARY_SCHEMAS)) {
   })
 }
 
-void t.test('the error for a Standard Schema that is plain data asks for compilers', async (t) => {
-  await t.rejects(serve(t, STANDARD), {
+void t.test('the error for a Standard Schema with subschemas asks for compilers', async (t) => {
+  await t.rejects(serve(t, { ...STANDARD, type: 'array', items: {} }), {
     code: 'FST_WEBSOCK_INVALID_SCHEMA', message: /it is no JSON Schema.*setValidatorCompiler/
   })
 })

@@ -51,6 +51,7 @@ export function isArkType (schema: object): schema is ArkType {
 }
 
 export function buildArkTypeValidate (schema: ArkType, source: Source): Validate {
+  rejectOtherVersion(schema)
   rejectAsyncArkType(schema)
   const validate = limitTraversals(schema.$, schema['~standard'].validate)
   if (source === 'app' || !schema.internal.tfs) return validate
@@ -63,6 +64,13 @@ export function buildArkTypeValidate (schema: ArkType, source: Source): Validate
   }
 }
 
+/** A schema does not tell its version, but the nodes of ArkType 2 have other fields. */
+function rejectOtherVersion ({ internal }: Partial<ArkType>): void {
+  if (typeof internal?.tfs === 'boolean') return
+  throw new TypeError('it is from an unsupported version of ArkType, such as ArkType 2. ' +
+    'Only ArkType 3 is supported: run `npm install arktype@3`')
+}
+
 /** Throws for an async narrow or morph, because ArkType awaits neither. */
 function rejectAsyncArkType ({ internal }: ArkType): void {
   const functions = internal.references.flatMap(({ inner }) => inner.morphs ?? inner.predicate)
@@ -72,6 +80,7 @@ function rejectAsyncArkType ({ internal }: ArkType): void {
 
 /** Builds the function that validates a message, and deletes its undeclared fields. */
 export function buildArkTypeSend (schema: ArkType): Validate {
+  rejectOtherVersion(schema)
   rejectAsyncArkType(schema)
   const stripping = schema.onDeepUndeclaredKey('delete')
   const strip = limitTraversals(schema.$, stripping['~standard'].validate)

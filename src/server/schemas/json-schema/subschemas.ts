@@ -74,16 +74,19 @@ export function someSubschema (
   return isFound
 }
 
-/** Copies a keyword's value with each subschema converted. Undefined if it has no subschemas. */
+/**
+ * Copies a keyword's value with each subschema converted. Undefined if it has no subschemas. `key`
+ * is the place of a subschema in an array or an object.
+ */
 export function copyChildren (
   keyword: string,
   value: unknown,
-  convert: (child: unknown) => unknown
+  convert: (child: unknown, key?: string | number) => unknown
 ): unknown {
   if (LIST.has(keyword) && Array.isArray(value) && value.length > 0) return value.map(convert)
   if (MAP.has(keyword) && isRecord(value)) {
     return Object.fromEntries(Object.entries(value).map(([key, item]) =>
-      [key, Array.isArray(item) ? item : convert(item)]))
+      [key, Array.isArray(item) ? item : convert(item, key)]))
   }
   const isSchema = typeof value === 'boolean' || isRecord(value)
   return SCHEMA.has(keyword) && isSchema ? convert(value) : undefined
@@ -120,6 +123,25 @@ export function isLibrarySchema (schema: object): boolean {
   // This comes first, because reading `validate` from a frozen zod schema throws.
   if (isStandard && Object.getPrototypeOf(schema) !== Object.prototype) return true
   if (typeof (schema as SchemaObject).validate === 'function') return true
+  if (!isStandard) return false
   // The JSON Schemas that such libraries export may have `~standard` too, but are plain data.
-  return isStandard && Object.values(schema).some((value) => typeof value === 'function')
+  return Object.values(schema).some((value) => typeof value === 'function') ||
+    !isAlsoJsonSchema(schema as SchemaObject)
+}
+
+/**
+ * Whether a plain object with `~standard` says what its values contain. A mere `type` or
+ * `description` does not, and a serializer would take it for a schema that allows anything.
+ */
+function isAlsoJsonSchema (schema: SchemaObject): boolean {
+  // No schema of zod itself is a plain object.
+  if (toObject(schema['~standard']).vendor === 'zod' && !hasVisibleStandard(schema)) return true
+  let hasChild = false
+  forEachChild(schema, () => { hasChild = true })
+  return hasChild || '$ref' in schema
+}
+
+/** A library hides the `~standard` of a JSON Schema that it exports. */
+export function hasVisibleStandard (schema: object): boolean {
+  return Object.prototype.propertyIsEnumerable.call(schema, '~standard')
 }
