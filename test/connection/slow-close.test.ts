@@ -180,6 +180,17 @@ test('a closing socket does not yield its slot to another key', async (t, clock)
   t.notOk(client.isDestroyed)
 })
 
+test('a request that its key rejects takes the slot of no other client', async (t, clock) => {
+  const { app, client } = await startClosed(t, {
+    maxConnections: 2,
+    maxConnectionsPerKey: { max: 1, key: ({ headers }) => String(headers['x-user']) }
+  })
+  await clock.advance(20_000)
+  t.equal((await connectManually(t, app, { 'x-user': 'bob' })).status, 101)
+  t.equal((await connectManually(t, app, { 'x-user': 'bob' })).status, 429)
+  t.notOk(client.isDestroyed)
+})
+
 test('a closing socket delays app.close() by at most 5 s', async (t, clock) => {
   const { app, client, findEntry } = await startClosed(t)
   keepPinging(t, client)

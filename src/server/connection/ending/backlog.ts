@@ -1,11 +1,9 @@
-import type { Socket } from 'node:net'
 import type { Log } from '../../log.ts'
 import { QUEUED_OVERHEAD_BYTES } from '../../transport/backlog.ts'
 import type { Calls, Rejects } from '../calls.ts'
 import type { ConnectionCore } from '../core.ts'
 import type { ConnectionItem } from '../dispatch.ts'
 import { logDroppedBacklog, type DropCause } from '../log.ts'
-import type { ConnectionOptions } from '../ports.ts'
 import type { Receipts } from '../receipts.ts'
 import type { CountedBacklog } from './backlogs.ts'
 
@@ -13,7 +11,7 @@ import type { CountedBacklog } from './backlogs.ts'
 const CONNECTION_BYTES = 16 * 1024
 
 export interface BacklogOwner extends ConnectionCore {
-  readonly options: ConnectionOptions
+  readonly clientKey: string
   readonly getLog: Log
   readonly receipts: Receipts | undefined
   readonly startedCalls: Calls | undefined
@@ -37,8 +35,7 @@ export class Backlog implements CountedBacklog {
   #isHeldCounted = false
 
   constructor (connection: BacklogOwner, onEvicted: () => void) {
-    const { key, socket } = connection.options
-    this.key = key ?? (socket as Partial<Socket>).remoteAddress ?? ''
+    this.key = connection.clientKey
     this.#connection = connection
     this.#onEvicted = onEvicted
   }

@@ -11,7 +11,7 @@ const MIN_RESERVE_BYTES = 16 * MIB
 
 /** The queued messages of a client that has left. */
 export interface CountedBacklog {
-  /** Identifies the client: its key of `maxConnectionsPerKey`, or else its address. */
+  /** Identifies its client, and never changes. */
   readonly key: string
   /** Drops the messages, because the reserve is exceeded. */
   evict (): void
