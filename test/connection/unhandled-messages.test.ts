@@ -172,7 +172,7 @@ test('a backlog that outlasts its time is not blamed on a callback', async (t, c
   t.strictSame(route.events, [...'abcde', 'terminate remote'])
   t.equal(entry['messagesUnhandled'], 4)
   t.equal(route.warnings.length, 1)
-  t.match(route.warnings[0], { level: 40, messagesUnhandled: 4, msg: /not all handled in time/ })
+  t.match(route.warnings[0], { level: 40, messagesUnhandled: 4, msg: /their time has run out/ })
 })
 
 test('a callback that hangs is still blamed, and its backlog is counted', async (t, clock) => {

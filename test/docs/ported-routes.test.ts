@@ -172,13 +172,8 @@ void t.test('terminate has no code or state after a rejection in init', async (t
   t.strictSame(seen, [['normal', undefined, undefined]])
 })
 
-for (const [ending, options, expected] of [
-  ['shutdown', {}, ['a']],
-  ['shutdown', { shutdownMessages: 'finish', terminateTimeoutMs: 20_000 }, ['a', 'b']],
-  ['disconnect', {}, ['a']],
-  ['disconnect', { terminateTimeoutMs: 20_000 }, ['a', 'b']]
-] as const) {
-  test(`slow writes save ${expected.length} of 2 messages at a ${ending}`, async (t, clock) => {
+for (const ending of ['shutdown', 'disconnect']) {
+  test(`a slow write costs no queued message at a ${ending}`, async (t, clock) => {
     const written = gate()
     const saved: string[] = []
     const { app, client } = await start(t, {
@@ -186,7 +181,7 @@ for (const [ending, options, expected] of [
         await written.opened
         saved.push(data)
       }
-    }, options)
+    })
     client.send('a')
     client.send('b')
     await until(() => app.websock.stats().routes['/']?.messagesReceived === 2)
@@ -196,11 +191,11 @@ for (const [ending, options, expected] of [
       client.close(1000)
       await client.closed
     }
-    await pass(clock, ending === 'shutdown' ? 5200 : 7700)
+    await pass(clock, 20_000)
     written.open()
     await client.closed
     await turns()
-    t.strictSame(saved, expected)
+    t.strictSame(saved, ['a', 'b'])
   })
 }
 

@@ -15,7 +15,7 @@ type Register = (app: App) => unknown
 const original: Register = (app) => app.register(fastifyWebsocket)
 const withDefaults: Register = (app) => app.register(websock)
 const withOldLimits: Register = (app) =>
-  runBlockWithImports('docs/getting-started/migration.md', 'closeTimeoutMs', { app, websock })
+  runBlockWithImports('docs/getting-started/migration.md', 'maxMessageBytes: 100', { app, websock })
 
 async function start (t: Test, register: Register, onRequest = async () => {}) {
   const { app } = buildApp(t)
@@ -30,12 +30,8 @@ async function start (t: Test, register: Register, onRequest = async () => {}) {
   return { ...await listen(app), sockets, sizes }
 }
 
-for (const [name, register, code] of [
-  ['on @fastify/websocket', original, 1000],
-  ['with the defaults', withDefaults, 1006],
-  ['with the old limits', withOldLimits, 1000]
-] as const) {
-  test(`a client that reads the end after 29 s sees ${code} ${name}`, async (t, clock) => {
+for (const [name, register] of Object.entries({ original, withDefaults })) {
+  test(`a client that reads the end after 29 s gets all of it (${name})`, async (t, clock) => {
     const { url, sockets } = await start(t, register)
     const client = await connect(t, url('/'))
     client.socket.pause()
@@ -43,8 +39,7 @@ for (const [name, register, code] of [
     sockets[0]!.close(1000)
     await clock.advance(29_000)
     client.socket.resume()
-    t.equal((await client.closed).code, code)
-    t.equal(client.received.length, code === 1000 ? 1 : 0)
+    t.strictSame([(await client.closed).code, client.received.length], [1000, 1])
   })
 }
 
@@ -54,7 +49,7 @@ test('the old limits are those of @fastify/websocket', async (t) => {
   t.strictSame(await limitsOf(withOldLimits), await limitsOf(original))
 })
 
-test('with the old limits, a kicked client is heard, and delays app.close()', async (t, clock) => {
+test('a kicked client is heard, and delays app.close() by at most 5 s', async (t, clock) => {
   const { app, url, sockets, sizes } = await start(t, withOldLimits)
   const client = await connect(t, url('/'))
   client.socket.pause()
@@ -63,7 +58,7 @@ test('with the old limits, a kicked client is heard, and delays app.close()', as
   client.send(Buffer.alloc(2 * MIB))
   await until(() => sizes.length === 1)
   t.strictSame(sizes, [2 * MIB])
-  t.ok(await clock.runUntilSettled(app.close()) >= 10_000)
+  t.equal(await clock.runUntilSettled(app.close()), 5_000)
 })
 
 test('hooks that take over 10 s get 503', async (t, clock) => {

@@ -145,6 +145,15 @@ class Life {
 
   constructor (readonly server: TestServer, readonly trace: Trace, readonly client: RawClient) {
     this.model = new LifeModel(trace.plan.shutdown)
+    client.socket.on('data', this.#confirmPause)
+  }
+
+  /** Like the library's client, so that the close frame follows without a wait. */
+  readonly #confirmPause = (): void => {
+    const { socket, text: received } = this.client
+    if (!received.includes('"pause":true')) return
+    socket.off('data', this.#confirmPause)
+    if (this.#open && socket.writable) socket.write(text(`${TOKEN}.`))
   }
 
   /** The bytes that the client has written to the route with `finish`, and that it has not read. */

@@ -3,8 +3,9 @@ import { writeLog } from '../../log.ts'
 
 const DROPPED = 'a shutdown has dropped received messages: '
 const SET_FINISH = "to handle them, give their routes `shutdownMessages: 'finish'`"
-const RAISE_LIMIT = 'raise `drain.timeoutMs` if a backlog has outlasted it. Otherwise, the ' +
-  'entries `websocket closed` with `messagesUnhandled` show what has closed their connections'
+const RAISE_LIMIT = 'raise `drain.timeoutMs` if a backlog has outlasted it, or ' +
+  '`terminateTimeoutMs` if a client was still sending. Otherwise, the entries `websocket closed` ' +
+  'with `messagesUnhandled` show what has closed their connections'
 const TIMED_OUT = 'a shutdown has timed out, and messages in transit may be lost: ' +
   'raise `drain.timeoutMs`, so that it ends at least `terminateTimeoutMs` after the last batch'
 
