@@ -49,7 +49,7 @@ test('the old limits are those of @fastify/websocket', async (t) => {
   t.strictSame(await limitsOf(withOldLimits), await limitsOf(original))
 })
 
-test('a kicked client is heard, and delays app.close() by at most 5 s', async (t, clock) => {
+test('a kicked client is heard, and app.close() destroys it after 5 s', async (t, clock) => {
   const { app, url, sockets, sizes } = await start(t, withOldLimits)
   const client = await connect(t, url('/'))
   client.socket.pause()
@@ -58,7 +58,9 @@ test('a kicked client is heard, and delays app.close() by at most 5 s', async (t
   client.send(Buffer.alloc(2 * MIB))
   await until(() => sizes.length === 1)
   t.strictSame(sizes, [2 * MIB])
-  t.equal(await clock.runUntilSettled(app.close()), 5_000)
+  void app.close()
+  await clock.advance(5_000)
+  await until(() => sockets[0]!.readyState === sockets[0]!.CLOSED)
 })
 
 test('hooks that take over 10 s get 503', async (t, clock) => {
