@@ -5,6 +5,9 @@ import { startServer } from '../helpers/server.ts'
 
 const rows = { type: 'integer', minimum: 1, maximum: 100 }
 const properties = {
+  nick: { type: 'string', maxLength: 8 },
+  step: { type: 'number', multipleOf: 0.5 },
+  depth: { anyOf: [{ const: 'Infinity' }, rows] },
   rows,
   pages: { type: 'array', items: rows },
   since: { type: 'number', minimum: 0 },
@@ -29,6 +32,8 @@ const REJECTED = {
   '/1?pages=1&pages=1e999': 'querystring/pages/1 must be <= 100',
   '/1?since=-1e999': 'querystring/since must be >= 0',
   '/1?name=Infinity&rows=1e999': 'querystring/rows must be <= 100',
+  '/1?nick=Infinity&rows=1e999': 'querystring/rows must be <= 100',
+  '/1?step=1e999&rows=1e999': 'querystring/step must be multiple of 0.5',
   '/1e999': 'params/rows must be <= 100'
 }
 
@@ -42,6 +47,20 @@ void t.test('a limit in the URL also holds for a number that would be infinite',
 
 void t.test('such a value arrives unchanged if it violates no limit', async (t) => {
   const { url } = await start(t)
-  const client = await connect(t, url('/1?since=Infinity&name=1e999&rows=5'))
-  t.equal(await client.next(), 'Infinity,1e999,5')
+  const client = await connect(t, url('/1?since=Infinity&name=1e999&rows=5&depth=Infinity'))
+  t.equal(await client.next(), 'Infinity,1e999,5,Infinity')
+})
+
+void t.test('a limit holds in a nested query too', async (t) => {
+  const { port } = await startServer(t, (app) => {
+    const page = { type: 'object', properties: { rows } }
+    app.get('/', {
+      schema: { querystring: { type: 'object', properties: { page } } },
+      // Like a query parser that understands `page[rows]`.
+      async onRequest (request) { request.query = { page: request.query } },
+      websocketHandler: {}
+    })
+  })
+  const { status, body } = await exchange(t, port, handshake('/?rows=1e999'))
+  t.strictSame([status, JSON.parse(body).message], [400, 'querystring/page/rows must be <= 100'])
 })

@@ -1,14 +1,11 @@
 import type { FastifyRequest } from 'fastify'
-
-type Values = Record<string, unknown>
-
-const LIMITS = new Set(['maximum', 'minimum', 'exclusiveMaximum', 'exclusiveMinimum'])
+import { isPlainObject } from '../foreign-value.ts'
 
 /**
  * Makes the limits of a number in the URL hold. Call it directly before Fastify's validation.
  *
  * Ajv coerces `1e999` to `Infinity`, and then skips the limits. If the largest finite number would
- * violate one, it takes that value's place, so that Fastify rejects the request as usual.
+ * be invalid, it takes that value's place, so that Fastify rejects the request as usual.
  */
 export function exposeInfiniteNumbers (request: FastifyRequest): void {
   expose(request, 'params', request.params)
@@ -17,22 +14,29 @@ export function exposeInfiniteNumbers (request: FastifyRequest): void {
 
 function expose (request: FastifyRequest, part: 'params' | 'querystring', given: unknown): void {
   const validate = request.getValidationFunction(part)
-  if (validate === undefined || !Object.values(given ?? {}).flat().some(isInfinite)) return
+  if (validate === undefined || !hasInfiniteString(given)) return
   // Only a synchronous validator of Ajv is known to have no side effects.
   if (!('schemaEnv' in validate) || '$async' in validate) return
-  const entries = Object.entries(given as Values)
-  const toFiniteValues = (): Values =>
-    Object.fromEntries(entries.map(([key, value]) => [key, toFinite(value)]))
-  if (validate(toFiniteValues())) return
-  if (validate.errors?.some(({ keyword }) => LIMITS.has(keyword)) !== true) return
-  Object.assign(given as Values, toFiniteValues())
+  // Ajv coerces this copy in place, which shows which strings stand for numbers.
+  const coerced = mapLeaves(given, (leaf) => leaf)
+  if (!validate(coerced)) return
+  const finite = mapLeaves(coerced, toFinite)
+  if (!validate(finite)) Object.assign(given as object, finite)
 }
 
-function isInfinite (value: unknown): boolean {
-  return typeof value === 'string' && Math.abs(Number(value)) === Infinity
+function hasInfiniteString (value: unknown): boolean {
+  if (typeof value === 'string') return Math.abs(Number(value)) === Infinity
+  const isNested = Array.isArray(value) || isPlainObject(value)
+  return isNested && Object.values(value).some(hasInfiniteString)
+}
+
+function mapLeaves (value: unknown, convert: (leaf: unknown) => unknown): unknown {
+  if (Array.isArray(value)) return value.map((item) => mapLeaves(item, convert))
+  if (!isPlainObject(value)) return convert(value)
+  const entries = Object.entries(value).map(([key, child]) => [key, mapLeaves(child, convert)])
+  return Object.fromEntries(entries)
 }
 
 function toFinite (value: unknown): unknown {
-  if (Array.isArray(value)) return value.map(toFinite)
-  return isInfinite(value) ? String(Math.sign(Number(value)) * Number.MAX_VALUE) : value
+  return value === Infinity || value === -Infinity ? Math.sign(value) * Number.MAX_VALUE : value
 }
