@@ -281,6 +281,26 @@ test('onResponse waits without a limit for a hook that precedes the response', a
   t.strictSame(events, ['waiting', 'acquired', 'released'])
 })
 
+test('onResponse runs if a wrapper destroys the socket and returns nothing', async (t) => {
+  const statuses: number[] = []
+  const { port } = await startServer(t, (app) => {
+    app.addHook('onRoute', (route) => {
+      route.handler = async (request) => {
+        await turns()
+        request.socket.destroy()
+      }
+    })
+    app.get('/', {
+      async onResponse (_request, reply) { statuses.push(reply.statusCode) },
+      websocketHandler: {}
+    })
+  })
+  const client = await connectRaw(t, port)
+  client.write(handshake('/'))
+  await until(() => statuses.length > 0)
+  t.strictSame(statuses, [499])
+})
+
 test('a hook that awaits its response continues if the client leaves', async (t) => {
   const onSend = gate()
   const events: string[] = []

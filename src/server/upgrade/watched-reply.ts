@@ -22,6 +22,7 @@ export class WatchedReply {
   readonly #end: () => void
   #hasBegun = false
   #hasPassedHooks = false
+  #hasReturnedNothing = false
   #isReleased = false
   #hasFinished = false
   #abandonment: Abandonment | undefined
@@ -48,8 +49,8 @@ export class WatchedReply {
 
   /** Takes the result of an async wrapper of the handler, and returns what Fastify should send. */
   filterResult (result: unknown): unknown {
-    // Fastify sends no empty response to a client that has left, so nothing else would follow.
-    if (result === undefined && !this.#hasBegun && this.#abandonment !== undefined) this.drop()
+    this.#hasReturnedNothing = result === undefined
+    if (this.#isUnanswered && this.#abandonment !== undefined) this.drop()
     return this.#isReleased ? undefined : result
   }
 
@@ -80,7 +81,7 @@ export class WatchedReply {
   abandon (abandonment: Abandonment): void {
     this.#abandonment = abandonment
     const { raw, sent } = this.#reply
-    if (sent || this.#hasPassedHooks) return this.drop()
+    if (sent || this.#hasPassedHooks || this.#isUnanswered) return this.drop()
     this.#limitLateResponse()
     // Fastify skips the onSend hooks after they have failed repeatedly, and a hook can use `raw`.
     for (const name of ['end', 'destroy'] as const) {
@@ -102,6 +103,9 @@ export class WatchedReply {
     this.#reply.raw.statusCode = this.#abandonment.status
     this.finish()
   }
+
+  /** Fastify sends no empty response once the socket is destroyed, even before its 'close'. */
+  get #isUnanswered (): boolean { return this.#hasReturnedNothing && !this.#hasBegun }
 
   /**
    * A response may never reach the last onSend hook: a hook can hang, and Fastify sends nothing
