@@ -159,6 +159,14 @@ void t.test('the types that an HTTP response has written into a copy do not coun
   }
 })
 
+void t.test('a shared schema that is added after the route lacks those types too', async (t) => {
+  const starting = startServer(t, (app) => {
+    app.get('/', messages({ receive: { ...untyped(), type: 'object' }, send: reference }) as never)
+    app.addSchema(untyped())
+  })
+  await t.rejects(starting, refusal(/"Person"/))
+})
+
 void t.test('names each ambiguous id', async (t) => {
   const send = union(Me, reference, { ...Me, $id: 'Guest' }, { $ref: 'Guest#' })
   const starting = start(t, [messages({ send }), Person, { ...Person, $id: 'Guest' }])
