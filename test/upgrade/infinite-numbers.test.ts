@@ -57,7 +57,7 @@ void t.test('a limit holds in a nested query too', async (t) => {
     app.get('/', {
       schema: { querystring: { type: 'object', properties: { page } } },
       // Like a query parser that understands `page[rows]`.
-      async onRequest (request) { request.query = { page: request.query } },
+      async onRequest (request) { Object.assign(request, { query: { page: request.query } }) },
       websocketHandler: {}
     })
   })
