@@ -2,6 +2,7 @@
 import { validatorCompiler } from 'fastify-type-provider-zod'
 import t from 'tap'
 import { Type } from 'typebox'
+import { Value } from 'typebox/value'
 import { connect } from '../helpers/client.ts'
 import { echo, startServer } from '../helpers/server.ts'
 
@@ -32,6 +33,14 @@ void t.test('the app starts if its compiler uses zod only for bodies', async (t)
   const { url } = await startServer(t, (app) => {
     app.setValidatorCompiler((route) =>
       route.httpPart === 'body' ? validatorCompiler(route as never) : () => true)
+    app.get('/:room', { schema: { params: Room }, websocketHandler: echo })
+  })
+  t.equal(await (await connect(t, url('/lobby'))).ask('hello'), 'hello')
+})
+
+void t.test('the app starts if its validator throws one error for all invalid data', async (t) => {
+  const { url } = await startServer(t, (app) => {
+    app.setValidatorCompiler(({ schema }) => (data) => ({ value: Value.Parse(schema, data) }))
     app.get('/:room', { schema: { params: Room }, websocketHandler: echo })
   })
   t.equal(await (await connect(t, url('/lobby'))).ask('hello'), 'hello')
