@@ -4,20 +4,28 @@ import * as timerPromises from 'node:timers/promises'
 /*
  * Defers work in ways that a test's fake timers do not stop, whether they were installed before or
  * after this module was loaded. A fake never runs its tasks once the test has restored the real
- * function, so only a real one may be kept. No fake of Sinon, Jest or node:test has the real name.
+ * function, so only a real one may be kept.
  */
 
 const loadedNextTick = process.nextTick
-// Not the global, which a test may replace alone. A mock of the module may lack the function.
-const loadedSetImmediate = timers.setImmediate as typeof timers.setImmediate | undefined
+// A test may replace the module or the global alone.
+const realSetImmediate =
+  [timers.setImmediate, globalThis.setImmediate].find((each) => isReal(each, 'setImmediate'))
 
 /** Like `process.nextTick`. */
 export const nextTick: (task: () => void) => void =
-  loadedNextTick.name === 'nextTick' ? loadedNextTick : (task) => process.nextTick(task)
+  isReal(loadedNextTick, 'nextTick') ? loadedNextTick : (task) => process.nextTick(task)
 
 /** Like `setImmediate`. The result has no `unref` if the module was loaded under fake timers. */
 export const nextTurn: (task: () => void) => { unref?: () => unknown } =
-  loadedSetImmediate?.name === 'setImmediate' ? loadedSetImmediate : afterYield
+  realSetImmediate ?? afterYield
+
+/** A fake timer lacks the real name. A mock function may have it, but also has `mock`. */
+function isReal (
+  loaded: { readonly name: string, readonly mock?: unknown } | undefined, name: string
+): boolean {
+  return loaded?.name === name && loaded.mock === undefined
+}
 
 /** No library fakes `scheduler.yield`, which calls Node's own `setImmediate`. */
 function afterYield (task: () => void): object {

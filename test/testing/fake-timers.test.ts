@@ -4,6 +4,7 @@ import Module from 'node:module'
 import { join } from 'node:path'
 import { mock } from 'node:test'
 import timers from 'node:timers'
+import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises'
 import Fastify from 'fastify'
 import t, { type Test } from 'tap'
 import websock from '../../src/index.ts'
@@ -172,16 +173,29 @@ const MODULE_MOCKS = {
 
 for (const [title, exports] of Object.entries(MODULE_MOCKS)) {
   void t.test(`closeAt works if a mock of node:timers ${title}`, async (t) => {
-    await assertCloseAtWorks(t, loadBuiltPluginWith(exports))
+    await assertCloseAtWorks(t, loadBuiltPluginWith({ 'node:timers': exports }))
   })
 }
 
-/** Replaces the module, as `jest.mock` does. Only the build treats `__esModule` as tsc does. */
-function loadBuiltPluginWith (timersMock: object): typeof websock {
+void t.test('connections run under an automatic mock of node:timers', async (t) => {
+  // As in Jest, the mock has the name of the function that it replaces.
+  const timersMock = { setImmediate: mock.fn(function setImmediate () {}) }
+  await assertTakesTurns(t, loadBuiltPluginWith({ 'node:timers': timersMock }))
+})
+
+void t.test('connections run if both modules of timers are mocked', async (t) => {
+  await assertTakesTurns(t, loadBuiltPluginWith({
+    'node:timers': {},
+    'node:timers/promises': { setTimeout: delay, setImmediate: nextTurn }
+  }))
+})
+
+/** Replaces modules, as `jest.mock` does. Only the build treats `__esModule` as tsc does. */
+function loadBuiltPluginWith (mocks: Record<string, object>): typeof websock {
   forgetModules('dist')
   const { require: load } = Module.prototype
   mock.method(Module.prototype, 'require', function (this: Module, id: string) {
-    return id === 'node:timers' ? timersMock : load.call(this, id)
+    return mocks[id] ?? load.call(this, id)
   })
   try {
     return require('../../dist/entry.js')
