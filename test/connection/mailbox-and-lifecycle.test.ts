@@ -61,7 +61,9 @@ class MailboxModel {
     for (const { bytes } of this.waiting) {
       if (bytes === undefined) continue
       sum += bytes
-      load = Math.max(++frames / this.limits.maxMailboxLength, sum / this.limits.maxMailboxBytes)
+      // The size of a single frame does not count.
+      const byteLoad = ++frames > 1 ? sum / this.limits.maxMailboxBytes : 0
+      load = Math.max(frames / this.limits.maxMailboxLength, byteLoad)
       if (load >= 1) break
     }
     return load
