@@ -87,7 +87,9 @@ export class LifeModel {
     const first = !this.ended
     this.#begin(reason, () => false)
     if (this.#open && this.shutdown === 'receipts') {
-      this.wire.push(`text ${TOKEN}${JSON.stringify(this.#receipt)}`)
+      const { done, begun, failed } = this.#receipt
+      const inInit = this.#initReturned ? undefined : true
+      this.wire.push(`text ${TOKEN}${JSON.stringify({ done, begun, inInit, failed })}`)
     }
     if (this.#open) this.wire.push(frame)
     this.#open = false
