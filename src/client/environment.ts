@@ -28,3 +28,9 @@ export type Timer = ReturnType<typeof setTimeout>
 export function startTimer (callback: () => unknown, ms: number): Timer {
   return setTimeout(callback, Math.min(ms, MAX_TIMER_MS))
 }
+
+/** Reports what no callback receives. An error would end a Node process. */
+export function warn (text: string, ...details: unknown[]): void {
+  // eslint-disable-next-line no-console -- a client has no logger
+  console.warn(`fastify-websock: ${text}`, ...details)
+}

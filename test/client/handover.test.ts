@@ -95,7 +95,7 @@ void t.test('the draining node handles the last messages of a page that unloads'
   t.strictSame(handled, ['first on old', 'draft on old'])
 })
 
-void t.test('each client has a token of its own, and none with handover: false', async (t) => {
+void t.test('the URL gets a constant parameter, and none with handover: false', async (t) => {
   const urls: string[] = []
   const server = await startScripted(t, ({ request }) => { urls.push(request.url ?? '') })
   for (const [address, options] of [
@@ -108,6 +108,5 @@ void t.test('each client has a token of its own, and none with handover: false',
     t.teardown(() => client.close())
     await until(() => urls.length > count)
   }
-  t.match(urls, [/^\/\?websock-handover=\d+r$/, /^\/\?a=1&websock-handover=\d+r$/, /^\/\?a=1$/])
-  t.not(urls[0]?.split('=').at(-1), urls[1]?.split('=').at(-1))
+  t.strictSame(urls, ['/?websock-handover=r', '/?a=1&websock-handover=r', '/?a=1'])
 })

@@ -6,6 +6,7 @@ import {
   connect as connectClient, type Client, type ClientOptions, type ClientState
 } from '../../src/client/index.ts'
 import type { Teardown } from '../helpers/server.ts'
+import { ignoreMissingReceipts } from './simulation.ts'
 
 export interface Message {
   readonly event: string
@@ -90,6 +91,7 @@ export async function startScripted (
   refuse: (socket: Socket, index: number, request: IncomingMessage) => boolean = () => false,
   port = 0
 ) {
+  ignoreMissingReceipts(t)
   const http = createServer()
   const wss = new WebSocketServer({ noServer: true })
   const raw = new Set<Socket>()

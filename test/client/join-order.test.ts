@@ -103,6 +103,7 @@ void t.test('a join of onOpen goes ahead of the queue', async (t) => {
 
 void t.test('a resent call of onOpen does not let a join overtake the queue', async (t) => {
   const { sim, join, mutate, sent } = setUp(t, {
+    scope: () => 'same',
     onOpen () {
       if (sim.sockets.length > 1) return
       mutate('of onOpen', true)

@@ -71,6 +71,14 @@ export function replace (t: Teardown, object: object, name: string, value: unkno
   })
 }
 
+/** Hides the warning that a server without receipts causes, until the test ends. */
+export function ignoreMissingReceipts (t: Teardown): void {
+  const { warn } = console
+  replace(t, console, 'warn', (text: unknown, ...details: unknown[]) => {
+    if (!String(text).includes('the server sends no receipts')) warn(text, ...details)
+  })
+}
+
 /** The client's socket. The test plays the server with `accept`, `push` and `drop`. */
 export class FakeSocket {
   readyState = 0
@@ -147,6 +155,7 @@ export class Simulation {
       }
     }
     this.clock = new FakeClock(t)
+    ignoreMissingReceipts(t)
     replace(t, Math, 'random', () => 0.5)
     this.client = connect<Untyped>(({ position }) => {
       this.positions.push(position)

@@ -5,7 +5,7 @@ import type { Teardown } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 import { test } from '../pubsub/frozen-clock.ts'
 import { range, start, type Sender } from './sender.ts'
-import { crash } from './site.ts'
+import { confirm, crash } from './site.ts'
 
 /** What the client counts for an unconfirmed message, besides its payload. */
 const OVERHEAD_BYTES = 64
@@ -49,15 +49,15 @@ test('asks for none for a call that was answered', async (t, clock) => {
   t.strictSame(requests, [])
 })
 
-test('during an upload, it asks only after 10 s', async (t, clock) => {
+test('during an upload, it asks only after 10 s, and then each second', async (t, clock) => {
   const { sender } = await start(t, {}, { ping: false })
   const requests = watchRequests(t, sender)
-  for (const n of range(1, 21)) {
+  for (const n of range(1, 25)) {
     sender.send(sized(n, 25_000))
     await clock.advance(500)
   }
 
-  t.strictSame(requests, [10_000])
+  t.strictSame(requests, [10_000, 11_000, 12_000])
 })
 
 test('refuses messages while more than maxBufferedBytes is unconfirmed', async (t) => {
@@ -153,6 +153,44 @@ test('adds the time that unconfirmed bytes need at 160 kbit/s', async (t, clock)
   t.strictSame(sender.ends, [])
   await clock.advance(1000)
   t.strictSame(sender.ends, ['1006 no answer'])
+})
+
+for (const [name, liveSeconds, isServerSending] of [
+  ['whose server sends captions', 3, true],
+  ['whose server is silent', 12, false]
+] as const) {
+  test(`notices a dead link within 30 s during a voice call ${name}`, async (t, clock) => {
+    const { site, sender } = await start(t, { options: { heartbeatIntervalMs: 0 } })
+    let n = 0
+    async function talk (seconds: number): Promise<void> {
+      for (let left = seconds * 2; left > 0; left--) {
+        sender.send(sized(++n, 32_000))
+        if (isServerSending) site.connections[0]!.send('{"event":"caption"}')
+        await clock.advance(500)
+      }
+    }
+    await talk(liveSeconds)
+    sender.socket.pause()
+    await talk(30)
+
+    t.strictSame(sender.ends, ['1006 no answer'])
+  })
+}
+
+test('keeps no answer that has arrived while its callback is running', async (t, clock) => {
+  const save = gate()
+  const asked = gate()
+  const { sender } = await start(t, {
+    script: { 1: (ws) => ws.ask(confirm).then(asked.open).then(() => save.opened) }
+  }, { maxBufferedBytes: 1000 })
+  sender.client.answer('confirm', () => sized(0, 2000))
+  sender.send(1)
+  await asked.opened
+  await clock.advance(1000)
+
+  await until(() => sender.client.send({ n: 2 }) === 'sent')
+  save.open()
+  t.strictSame(sender.ends, [])
 })
 
 test('adds no time for bytes that have arrived, and wait for a callback', async (t, clock) => {

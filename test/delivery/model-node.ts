@@ -1,3 +1,4 @@
+import type { WebsockOptions } from '../../src/index.ts'
 import type { Random } from '../helpers/random.ts'
 import { addUntyped, startServer, type Teardown, type TestServer } from '../helpers/server.ts'
 import { procedure } from '../procedures/server.ts'
@@ -8,6 +9,8 @@ import { confirm, crash, JOB, type Context } from './site.ts'
 export interface World {
   readonly random: Random
   readonly devices: Device[]
+  /** The options that vary between rounds. */
+  readonly limits: WebsockOptions
   /** The latest connection of each device. */
   readonly connections: Map<Device, Context>
 }
@@ -24,6 +27,7 @@ export function startNode (t: Teardown, world: World): Promise<TestServer> {
       const device = world.devices[params.id]!
       world.connections.set(device, ws)
       if (world.random(2) === 0) await delay(30)
+      if (device.isAsked) await askForToken(device, ws)
       if (world.random(6) === 0) crash()
       return ws.ok({ device, document: 0 })
     },
@@ -34,6 +38,7 @@ export function startNode (t: Teardown, world: World): Promise<TestServer> {
     handleIn (task: Task, state: State, ws: Context) {
       if (task.open === undefined) return handle(task, state, ws)
       state.document = task.open
+      if (task.isSwitch === true) state.device.switches++
     },
     handleInfo: ({ ms, throws }: { ms: number, throws: boolean }) =>
       after(ms, () => throws ? crash() : undefined),
@@ -46,12 +51,23 @@ export function startNode (t: Teardown, world: World): Promise<TestServer> {
     level: 'silent',
     fastify: { forceCloseConnections: true },
     websock: {
+      ...world.limits,
       maxMessageBytes: MAX_MESSAGE_BYTES,
       // The clock runs ahead of a slow machine's sockets.
       heartbeatIntervalMs: 0,
       closeTimeoutMs: 20_000
     }
   })
+}
+
+async function askForToken (device: Device, ws: Context): Promise<void> {
+  try {
+    await ws.ask(confirm)
+  } catch (error) {
+    const hasTimedOut = String(error).includes('ms have passed')
+    if (hasTimedOut && !device.hasSentSinceOpen && !device.hasBadLink) device.lockouts++
+    throw error
+  }
 }
 
 /** `ws` is undefined for a call. */

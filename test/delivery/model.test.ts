@@ -1,6 +1,7 @@
 // The promise under random faults: each message is handled once, or its sender is told.
 // A round runs on a frozen clock. FUZZ_SEED repeats its choices, and FUZZ_RUNS sets the rounds.
 import type { Test } from 'tap'
+import { fixClientTime } from '../client/memory-route.ts'
 import { replace } from '../client/simulation.ts'
 import { takeRandomTurns } from '../helpers/one-turn.ts'
 import { FUZZ_SEED, pick, randomFrom, runs, type Random } from '../helpers/random.ts'
@@ -13,6 +14,9 @@ import { startNode, type World } from './model-node.ts'
 const ROUNDS = runs(CAMPAIGN ? 100 : 3).numRuns
 const DEVICES = 8
 const STEPS = 60
+const SMALL_MAILBOX = 40
+/** A connection that has lasted this long may reset the backoff. */
+const STABLE_MS = 5000
 
 type Rule = (fate: Fate, device: Device) => boolean
 
@@ -27,10 +31,12 @@ const RULES: Record<string, Rule> = {
     !reports.includes('answered') || isHandled,
   'only a faulty task is reported as failed or invalid': ({ reports, task }) =>
     task.fault !== undefined || !reports.some((one) => one === 'failed' || one === 'invalid'),
+  'only an invalid task is reported as invalid': ({ reports, task }) =>
+    !reports.includes('invalid') || task.fault === 'invalid' || task.fault === 'too big',
   'a rejected call was not handled': ({ isHandled, reports }) =>
     !reports.includes('rejected') || !isHandled,
-  'a message reaches only the document for which it was written': ({ begunIn, document }) =>
-    document === undefined || begunIn.every((one) => one === document),
+  'a message reaches only the document for which it was made': ({ begunIn, document }) =>
+    begunIn.every((one) => one === document),
   'tasks begin in order': (fate, device) => {
     // After a reset, the old connection works off its backlog while the new one begins.
     const isOrdered = (n: number): boolean =>
@@ -41,7 +47,8 @@ const RULES: Record<string, Rule> = {
   },
   'on a good link, only faulty tasks go unhandled': ({ isHandled, reports, task }, device) => {
     if (isHandled || task.fault !== undefined || device.hasBadLink || device.leaves) return true
-    return device.onOpen === 'changing' && reports.includes('dropped')
+    const changesState = ['changing', 'switching', 'scoped'].includes(device.onOpen)
+    return changesState && reports.includes('dropped')
   }
 }
 
@@ -57,19 +64,29 @@ for (let round = 0; round < ROUNDS; round++) {
         .map((fate) => describe(fate, device)))
       t.strictSame(violations, [], name)
     }
+    const restarts = devices.flatMap(({ disconnects }) => disconnects.slice(1))
+      .filter(({ attempts, lastedMs, gone }) => attempts === 1 && lastedMs < STABLE_MS && !gone)
+    t.strictSame(restarts, [], 'a client makes progress or backs off')
+    t.notOk(devices.some(({ lockouts }) => lockouts > 0), 'no backlog blocks an answer to init')
     t.notOk(devices.some(({ hasSocket }) => hasSocket), 'all sockets close')
     t.ok(devices.some(({ begun }) => begun.length > 0), 'tasks have run')
   })
 }
 
 async function play (t: Test, clock: FrozenClock, random: Random): Promise<Device[]> {
+  fixClientTime(t)
   // For the backoff.
   replace(t, Math, 'random', () => random(1000) / 1000)
-  const world: World = { random, devices: [], connections: new Map() }
+  const isLimited = random(3) === 0
+  const limits = {
+    ...isLimited && { rateLimit: { messages: 30 } },
+    ...random(2) === 0 && { maxMailboxLength: SMALL_MAILBOX }
+  }
+  const world: World = { random, devices: [], limits, connections: new Map() }
   const { devices } = world
   let node = await startNode(t, world)
   for (let id = 0; id < DEVICES; id++) {
-    devices.push(new Device(id, random, () => node.url(`/${id}`)))
+    devices.push(new Device(id, random, isLimited, () => node.url(`/${id}`)))
   }
   t.teardown(() => { for (const device of devices) device.close() })
   await runUntil(clock, () => world.connections.size === DEVICES)
@@ -101,7 +118,10 @@ async function play (t: Test, clock: FrozenClock, random: Random): Promise<Devic
 function act (device: Device, { connections, random }: World, mayLeave: boolean): void {
   const ws = connections.get(device)
   const dice = random(100)
-  if (dice < 45) device.send()
+  if (dice < 2) {
+    if (device.isOffline) for (let left = 2 * SMALL_MAILBOX; left > 0; left--) device.send()
+  } else if (dice < 7) device.switchDocument()
+  else if (dice < 45) device.send()
   else if (dice < 65) device.call()
   else if (dice < 75) sendBurst(device, random)
   else if (dice < 83) ws?.ref.post({ ms: pick(random, [0, 30]), throws: random(4) === 0 })

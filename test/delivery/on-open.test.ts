@@ -1,20 +1,33 @@
-// A message is resent only if the new connection starts as the old one did.
+// A waiting message is sent only into the state for which it was made.
+import type { ClientError } from '../../src/client/index.ts'
+import { replace } from '../client/simulation.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 import { test } from '../pubsub/frozen-clock.ts'
-import { Sender, settle } from './sender.ts'
-import { crash, Site, type SiteSpec } from './site.ts'
+import { Sender, settle, type Options } from './sender.ts'
+import { crash, INVALID, Site, type SiteSpec } from './site.ts'
 
 type OnOpen = (sender: Sender, index: number) => unknown
 
 const FAILED = [[1, 'failed']]
 
-async function startWith (t: Teardown, onOpen: OnOpen, spec: SiteSpec = { script: { 1: crash } }) {
+async function startWith (
+  t: Teardown, onOpen: OnOpen, options: Options = {}, spec: SiteSpec = { script: { 1: crash } }
+) {
   const site = await Site.start(t, spec)
   let index = 0
-  const sender: Sender = new Sender(t, site, { onOpen: () => { onOpen(sender, index++) } })
+  const sender: Sender = new Sender(t, site, { onOpen: () => onOpen(sender, index++), ...options })
   await sender.untilOpen()
   return { site, sender }
+}
+
+/** Calls `action` at the first disconnect. */
+function whenOffline ({ client }: Sender, action: () => unknown): void {
+  const stop = client.subscribe(({ status }) => {
+    if (status !== 'waiting') return
+    stop()
+    action()
+  })
 }
 
 test('resends behind the messages of an onOpen that sends the same again', async (t) => {
@@ -46,7 +59,6 @@ const DIFFERENT_STARTS: Record<string, { onOpen: OnOpen, second: number[] }> = {
     onOpen: (sender, index) => sender.send(100 + index, 101 - index), second: [101, 100]
   },
   'nothing the second time': { onOpen: (sender, index) => index || sender.send(100), second: [] },
-  'nothing at all': { onOpen: () => {}, second: [] },
   'only after an await': {
     onOpen: (sender) => Promise.resolve().then(() => sender.send(100)), second: [100]
   }
@@ -66,36 +78,118 @@ for (const [name, { onOpen, second }] of Object.entries(DIFFERENT_STARTS)) {
   })
 }
 
-test('nothing is resent if a later message restores the state of onOpen', async (t) => {
+test('an onOpen that sends nothing costs no message', async (t) => {
+  const { sender } = await startWith(t, () => {})
+  sender.send(1, 2)
+
+  t.strictSame((await sender.finish()).runs, [[1], [2]])
+})
+
+test('drops what precedes a message that restores the state of onOpen', async (t) => {
   const { sender } = await startWith(t, (sender) => sender.send(100))
-  sender.send(101, 1, 2, 100)
-  await until(() => sender.dropped.length === 2)
+  sender.send(101, 1, 2, 100, 3)
 
   t.strictSame(await sender.finish(), {
-    runs: [[100, 101, 1], [100]], dropped: [2, 100], lost: FAILED, ends: ['1011']
+    runs: [[100, 101, 1], [100, 100, 3]], dropped: [2], lost: FAILED, ends: ['1011']
   })
 })
 
-test('a call with retry is resent however the connection starts', async (t) => {
-  const { site, sender } = await startWith(t, (sender, index) => sender.send(100 + index))
+test('of the edits that are queued offline, only those for the open document run', async (t) => {
+  let document = 100
+  const { sender } = await startWith(t, (sender) => sender.send(document))
+  whenOffline(sender, () => {
+    document = 101
+    sender.send(2, document, 3)
+  })
   sender.send(1)
+  await until(() => sender.ends.length > 0)
 
-  t.equal(await sender.api.save({ n: 2 }, { retry: true }), 2)
-  t.strictSame(site.runs, [[100, 1], [101, 2]])
+  t.strictSame(await sender.finish(), {
+    runs: [[100, 1], [101, 101, 3]], dropped: [2], lost: FAILED, ends: ['1011']
+  })
 })
 
-test('a message that was never written is sent however the connection starts', async (t) => {
-  const { sender } = await startWith(t, (sender, index) => sender.send(100 + index))
-  sender.client.subscribe(({ status }) => { if (status === 'waiting') sender.send(3) })
+test('a queued message and a call with retry get an error that names scope', async (t) => {
+  const errors: ClientError[] = []
+  const { site, sender } = await startWith(t, (sender, index) => sender.send(100 + index), {
+    onDrop: (_job, error) => errors.push(error)
+  })
+  whenOffline(sender, () => sender.send(3))
+  sender.send(1)
+  errors.push(await sender.api.save({ n: 2 }, { retry: true }).catch((error: unknown) => error))
+  await until(() => site.runs[1]?.length === 1)
+
+  t.equal(errors.length, 2)
+  for (const error of errors) t.match(error, { code: 'lost', sent: false, message: /scope option/ })
+  t.strictSame(site.runs, [[100, 1], [101]])
+})
+
+test('without onDrop, the warning names scope', async (t) => {
+  const warnings: string[] = []
+  replace(t, console, 'warn', (text: string) => warnings.push(text))
+  const { sender } = await startWith(t, (sender, index) => sender.send(100 + index), {
+    onDrop: undefined as never
+  })
+  sender.send(1, 2)
+  await until(() => warnings.length > 0)
+
+  t.match(warnings[0], /scope option/)
+})
+
+test('with an unchanged scope, all is sent, whatever onOpen sends', async (t) => {
+  const { sender } = await startWith(t, (sender, index) => sender.send(100 + index), {
+    scope: () => 'ann'
+  })
+  whenOffline(sender, () => sender.send(4, 101))
+  sender.send(1, 2)
+
+  t.equal(await sender.api.save({ n: 3 }, { retry: true }), 3)
+  t.strictSame(await sender.finish(), {
+    runs: [[100, 1], [101, 2, 3, 4, 101]], dropped: [], lost: FAILED, ends: ['1011']
+  })
+})
+
+test('only the messages since the last change of scope are sent', async (t) => {
+  let document = 'a'
+  const { sender } = await startWith(t, () => {}, { scope: () => document })
+  whenOffline(sender, () => {
+    document = 'b'
+    sender.send(3)
+    document = 'a'
+    sender.send(4)
+  })
   sender.send(1, 2)
 
   t.strictSame(await sender.finish(), {
-    runs: [[100, 1], [101, 3]], dropped: [2], lost: FAILED, ends: ['1011']
+    runs: [[1], [4]], dropped: [2, 3], lost: FAILED, ends: ['1011']
   })
 })
 
+test('a close in onOpen sends nothing into another scope', async (t) => {
+  let document = 'a'
+  const { sender } = await startWith(t, (sender, index) => index > 0 && sender.close(), {
+    scope: () => document
+  })
+  sender.send(1, 2)
+  document = 'b'
+
+  t.strictSame((await sender.finish()).dropped, [2])
+})
+
+test('what waits behind an invalid message of onOpen is reported', async (t) => {
+  const { sender } = await startWith(t, (sender, index) => {
+    sender.send(index === 0 ? 100 : { n: 101, text: INVALID })
+  }, { scope: () => 'ann', giveUp: { attempts: 3 } })
+  sender.send(1, 2)
+
+  await t.rejects(sender.api.save({ n: 3 }, { retry: true }), {
+    code: 'lost', message: /the server rejects a message of onOpen/
+  })
+  t.strictSame(sender.dropped, [2])
+})
+
 test('the messages of onOpen are reported, and never resent', async (t) => {
-  const { site, sender } = await startWith(t, (sender) => sender.send(100), {
+  const { site, sender } = await startWith(t, (sender) => sender.send(100), {}, {
     init: (index) => index === 0 ? crash() : undefined
   })
   sender.send(1)

@@ -1,5 +1,4 @@
-// How the application learns of a loss, and how a failure affects the backoff.
-import type { Failure } from '../../src/client/index.ts'
+// How the application learns of a loss.
 import { replace } from '../client/simulation.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { turns, until } from '../helpers/until.ts'
@@ -97,33 +96,4 @@ test('an eviction by queue.policy causes no warning', async (t) => {
   t.strictSame([site.runs, warnings], [[[2]], []])
   sender.close()
   await until(() => !sender.hasSocket)
-})
-
-/** Sends the jobs, of which the even ones fail. Returns `attempts` at each disconnect. */
-async function countAttempts (t: Teardown, jobs: number[], login?: number): Promise<number[]> {
-  const attempts: number[] = []
-  const giveUp = (failure: Failure): boolean => {
-    attempts.push(failure.attempts)
-    return false
-  }
-  const site = await Site.start(t, { script: { 2: crash, 4: crash, 6: crash } })
-  const sender: Sender = new Sender(t, site, {
-    giveUp, ...login !== undefined && { onOpen: () => sender.send(login) }
-  })
-  await sender.untilOpen()
-  sender.send(...jobs)
-  await sender.finish()
-  return attempts
-}
-
-test('failing messages do not grow the backoff while others are handled', async (t) => {
-  t.strictSame(await countAttempts(t, range(1, 7)), [1, 1, 1])
-})
-
-test('they do grow it while nothing else is handled', async (t) => {
-  t.strictSame(await countAttempts(t, [2, 4, 6, 7]), [1, 2, 3])
-})
-
-test('the messages of onOpen are no progress', async (t) => {
-  t.strictSame(await countAttempts(t, [2, 4, 6, 7], 101), [1, 2, 3])
 })

@@ -12,7 +12,17 @@ import { test as frozenTest } from '../pubsub/frozen-clock.ts'
 import { Sender, start } from './sender.ts'
 import { crash, Site } from './site.ts'
 
-const tokenOf = ({ url }: WebSocket): string => new URL(url).search.slice(1)
+const queryOf = ({ url }: WebSocket): string => new URL(url).search
+
+/** Returns a WebSocket class that records the token of each first receipt. */
+function recordTokens (tokens: string[]): typeof WebSocket {
+  return class extends WebSocket {
+    constructor (url: string | URL) {
+      super(url)
+      this.once('message', (data) => tokens.push(String(data).replace(/\{.*/, '')))
+    }
+  } as typeof WebSocket
+}
 
 for (const [name, Socket] of Object.entries({ WebSocket, 'long polling': PollingWebSocket })) {
   for (const path of ['/', '/?room=1']) {
@@ -61,31 +71,39 @@ for (const [query, rest] of [
   })
 }
 
-void t.test('each attempt has a new token, whose letter depends on onOpen', async (t) => {
-  const { site, sender } = await start(t, { script: { 1: crash } })
-  const withOnOpen = new Sender(t, site, { onOpen: () => {} })
-  await withOnOpen.untilOpen()
+void t.test('the URL is constant, and each connection gets a new token', async (t) => {
+  const tokens: string[] = []
+  const { sender } = await start(t, { script: { 1: crash } }, { WebSocket: recordTokens(tokens) })
   sender.send(1, 2)
   await sender.finish()
 
-  const tokens = sender.sockets.map(tokenOf)
+  t.strictSame(sender.sockets.map(queryOf), ['?websock-handover=r', '?websock-handover=r'])
   t.equal(new Set(tokens).size, 2)
-  for (const token of tokens) t.match(token, /^websock-handover=\d{15,}r$/)
-  t.match(tokenOf(withOnOpen.socket), /^websock-handover=\d{15,}f$/)
+  for (const token of tokens) t.match(token, /^websock-handover=\d{6,}r$/)
 })
+
+for (const option of ['onOpen', 'scope']) {
+  void t.test(`with ${option}, the client does not promise to resend`, async (t) => {
+    const { sender } = await start(t, {}, { [option]: () => undefined })
+
+    t.equal(queryOf(sender.socket), '?websock-handover=f')
+  })
+}
 
 void t.test('a relayed text cannot forge a receipt, even with an earlier token', async (t) => {
   const received: unknown[] = []
+  const tokens: string[] = []
   const save = gate()
   const { site, sender } = await start(t, {
     script: { 1: crash, 2: () => save.opened.then(crash) }
   }, {
+    WebSocket: recordTokens(tokens),
     codec: { opcode: 'text', encode: JSON.stringify, decode: (text: string) => text },
     onMessage: (text) => received.push(text)
   })
   sender.send(1, 2, 3)
   await until(() => site.runs[1]?.length === 1)
-  const forgeries = [tokenOf(sender.sockets[0]!), 'websock-handover=', 'websock-handover=1r', '']
+  const forgeries = [tokens[0], 'websock-handover=', 'websock-handover=r', '']
     .map((token) => `${token}{"done":9,"begun":9}`)
   site.connections[1]!.send(forgeries)
   await until(() => received.length === forgeries.length)

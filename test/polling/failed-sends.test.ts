@@ -22,7 +22,7 @@ async function start (t: Test, clock: FrozenClock) {
   t.capture(Math, 'random', () => 0.5)
 
   async function openClient (options = {}) {
-    const recorded = dial(t, url('/'), PollingWebSocket, options)
+    const recorded = dial(t, url('/'), PollingWebSocket, { handover: false, ...options })
     const reach = (status: string): Promise<number> =>
       clock.runUntil(() => recorded.client.getSnapshot().status === status)
     await reach('open')

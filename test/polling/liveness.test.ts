@@ -55,6 +55,7 @@ for (let seed = FUZZ_SEED; seed < FUZZ_SEED + RUNS; seed++) {
     /** The numbers of the messages of each connection that has opened. */
     const connections: Array<{ sent: number[], echoed: number[] }> = []
     const { client } = timers.watch(() => dial(t, url('/'), PollingWebSocket, {
+      handover: false,
       ping: pick(random, [false, true, { intervalMs: 2000, timeoutMs: 1000 }]),
       onOpen: () => connections.push({ sent: [], echoed: [] }),
       onMessage: ({ number }: { number: number }) => connections.at(-1)!.echoed.push(number)

@@ -1,3 +1,5 @@
+import { ClientError, type ClientErrorCode, type ClientErrorOptions } from '../client-error.ts'
+import { warn } from '../environment.ts'
 import type { SafeCall } from '../safe-call.ts'
 import type { LostReason, UntypedOptions } from '../types.ts'
 
@@ -11,6 +13,8 @@ export class LossReporter {
   readonly #safeCall: SafeCall
   /** The messages so far that no callback has received, by their fate. */
   readonly #counts: Partial<Record<LostReason | 'dropped', number>> = {}
+  /** Why the client has last decided against sending a message, as the end of a warning. */
+  #cause = ''
   #warnedAt = -Infinity
 
   constructor (options: UntypedOptions, safeCall: SafeCall) {
@@ -19,11 +23,12 @@ export class LossReporter {
     this.#safeCall = safeCall
   }
 
-  /** `isEvicted` is true if `queue.policy` has asked for the drop, which then needs no warning. */
-  drop (message: unknown, isEvicted: boolean): void {
+  /** Reports a message that has not run, with the error that a request would reject with. */
+  drop (message: unknown, code: ClientErrorCode, options: ClientErrorOptions | undefined): void {
     const { onDrop } = this.#options
-    if (onDrop) this.#safeCall(() => onDrop(message))
-    else if (!isEvicted) this.#warn('dropped')
+    if (onDrop) this.#safeCall(() => onDrop(message, new ClientError(code, false, options)))
+    // `queue.policy` has asked for an eviction, which then needs no warning.
+    else if (code !== 'dropped') this.#warn('dropped', code === 'lost' && options?.explanation)
   }
 
   lose (message: unknown, reason: LostReason): void {
@@ -32,16 +37,16 @@ export class LossReporter {
     else this.#warn(reason)
   }
 
-  /** Leaves out the messages, which may hold secrets. An error would end a Node process. */
-  #warn (fate: LostReason | 'dropped'): void {
+  /** Leaves out the messages, which may hold secrets. */
+  #warn (fate: LostReason | 'dropped', cause?: string | false): void {
     this.#counts[fate] = (this.#counts[fate] ?? 0) + 1
+    if (cause) this.#cause = ` (last drop: ${cause})`
     if (performance.now() - this.#warnedAt < WARNING_INTERVAL_MS) return
     this.#warnedAt = performance.now()
     // Deferred, so that it counts all messages of this disconnect.
     void Promise.resolve().then(() => {
-      const text = 'fastify-websock: messages may not have been handled; set onDrop and onLost'
-      // eslint-disable-next-line no-console -- a client has no logger
-      console.warn(text, { ...this.#counts })
+      const text = 'messages may not have been handled; set onDrop and onLost'
+      warn(text + this.#cause, { ...this.#counts })
     })
   }
 }

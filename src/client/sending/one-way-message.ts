@@ -1,4 +1,4 @@
-import type { ClientErrorCode } from '../client-error.ts'
+import type { ClientErrorCode, ClientErrorOptions } from '../client-error.ts'
 import type { Encodings } from '../codecs.ts'
 import type { LostReason } from '../types.ts'
 import type { LossReporter } from './loss-reporter.ts'
@@ -22,9 +22,9 @@ export class OneWayMessage implements OutgoingMessage {
     return true
   }
 
-  fail (code: ClientErrorCode): void {
+  fail (code: ClientErrorCode, options?: ClientErrorOptions): void {
     // The result of `send` has reported a refusal.
-    if (code !== 'refused') this.#losses.drop(this.#original, code === 'dropped')
+    if (code !== 'refused') this.#losses.drop(this.#original, code, options)
   }
 
   lose (reason: LostReason): void {
