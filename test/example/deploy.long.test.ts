@@ -83,10 +83,9 @@ void t.test('the chat page gets a final receipt at a shutdown', {
   const socket = await opening
   await page.waitForSelector('#here:text("ann")')
 
-  const token = tokenOf(socket.url())
   const final = socket.waitForEvent('framereceived', ({ payload }) => payload.includes('"begun"'))
   t.equal(await server.stop(), 0)
-  t.match((await final).payload, new RegExp(`^${token}\\{"done":(\\d+),"begun":\\1\\}$`))
+  t.match((await final).payload, /^websock-handover=\d+r\{"done":(\d+),"begun":\1\}$/)
 })
 
 void t.test('a demo game of Gossip resends a message that a shutdown hands back', {
@@ -99,13 +98,18 @@ void t.test('a demo game of Gossip resends a message that a shutdown hands back'
   await page.routeWebSocket(/\/socket\?/, (client) => {
     const upstream = client.connectToServer()
     let done = 0
+    let token: string | undefined
+    upstream.onMessage((message) => {
+      token ??= String(message).replace(/\{.*/, '')
+      client.send(message)
+    })
     client.onMessage(async (message) => {
       if (isHandedBack || !message.includes('channels/send')) {
         done++
         return upstream.send(message)
       }
       isHandedBack = true
-      client.send(tokenOf(client.url()) + JSON.stringify({ done, begun: done }))
+      client.send(token + JSON.stringify({ done, begun: done }))
       await client.close({ code: 1012 })
     })
   })
@@ -119,7 +123,3 @@ void t.test('a demo game of Gossip resends a message that a shutdown hands back'
   t.strictSame(await page.locator('#talk .text').allInnerTexts(), ['still here'])
   t.equal(isHandedBack, true)
 })
-
-function tokenOf (url: string): string {
-  return `websock-handover=${new URL(url).searchParams.get('websock-handover')}`
-}
