@@ -104,7 +104,7 @@ for (const [name, Socket] of Object.entries({ WebSocket, PollingWebSocket })) {
   test(`${name}: warns once if a proxy strips the query`, async (t, clock) => {
     const site = await Site.start(t, { options: { longPolling: true } })
     const warnings = watchWarnings(t)
-    class Stripped extends Socket {
+    class Stripped extends (Socket as typeof PollingWebSocket) {
       constructor (url: string | URL) { super(String(url).replace(/\?.*/, '')) }
     }
     const sender = new Sender(t, site, { WebSocket: Stripped })
