@@ -50,7 +50,8 @@ void t.test('$leave follows only a call that was sent', async (t) => {
     await api.ping()
   }
   const frames = sent.filter((frame) => frame.$call !== 'ping')
-  t.strictSame(frames, [{ $call: 'hang', ref: frames[0].ref }, { $leave: frames[0].ref }])
+  const { ref, sequence } = frames[0]
+  t.strictSame(frames, [{ $call: 'hang', ref, sequence }, { $leave: ref }])
 })
 
 void t.test('$ack follows only a message that was consumed', async (t) => {

@@ -11,8 +11,8 @@ const FULL = { statusCode: 409, code: 'FULL', message: 'Full', data: { limit: 5 
 void t.test('sends the path and the input, and resolves with the result', async (t) => {
   const { sim, api } = await simulateApi(t)
   const listed = api.cards.list({ boardId: 'b1' })
-  const { ref } = lastCall(sim)
-  t.strictSame(lastCall(sim), { $call: 'cards.list', ref, input: { boardId: 'b1' } })
+  const { ref, sequence } = lastCall(sim)
+  t.strictSame(lastCall(sim), { $call: 'cards.list', ref, sequence, input: { boardId: 'b1' } })
   sim.socket.push({ $reply: ref, result: ['c1'] })
   t.strictSame(await listed, ['c1'])
   await sim.settle()
