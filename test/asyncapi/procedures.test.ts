@@ -117,7 +117,9 @@ void t.test('each frame of a real connection matches exactly its own message', a
   send('ack', { $ack: 4, count: 1 }, 'ack')
   await expect('request.count', 'result.count')
 
-  call('wait', { ref: 5 })
+  const badSequence = { $call: 'wait', sequence: 'a tab:1' }
+  t.strictSame(keysMatching(document, ['request.wait'], badSequence), [])
+  call('wait', { ref: 5, sequence: 'tab:1' })
   send('leave', { $leave: 5 }, 'leave')
   await expect('request.wait', 'call.error')
 
