@@ -46,5 +46,8 @@ export function openTab (t: Teardown, server: TestServer, user = 'ann') {
     socket.emit('close', 1006, Buffer.alloc(0))
     return terminate
   }
-  return { client, api: apiOf(client), abandonSocket }
+
+  /** The client receives nothing more on this connection. */
+  const stopReading = (): void => socket.pause()
+  return { client, api: apiOf(client), abandonSocket, stopReading }
 }
