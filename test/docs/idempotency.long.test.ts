@@ -52,7 +52,7 @@ async function openCart (t: Test, postgres: PostgresServer) {
     server,
     obstacles,
     callerOf: (user: string): any =>
-      createCaller({ addLine, setQuantity } as any, { server: server.app, state: { user } }),
+      createCaller({ addLine, setQuantity }, { server: server.app, state: { user } } as never),
     async quantities (): Promise<number[]> {
       const { rows } = await pool.query('SELECT quantity FROM cart_lines ORDER BY id')
       return rows.map(({ quantity }) => quantity)
@@ -234,7 +234,8 @@ void t.test('the middleware of the guide', { skip: skipWithout('postgres') }, as
     const cart = await openCart(t, postgres)
     const { api } = openTab(t, cart.server)
     const options = { ref: 'same' }
-    await t.rejects(api.setQuantity({ lineId: 3, quantity: 5 }, options), { statusCode: 404 })
+    const notFound = { name: 'ReplyError', statusCode: 404 }
+    await t.rejects(api.setQuantity({ lineId: 3, quantity: 5 }, options), notFound)
     await api.setQuantity({ lineId: 1, quantity: 5 }, options)
     t.equal(await api.addLine({ item: 'tea' }, options), 4)
     t.strictSame(await cart.quantities(), [5, 1, 1, 1])
@@ -242,6 +243,7 @@ void t.test('the middleware of the guide', { skip: skipWithout('postgres') }, as
 
   await t.test('fails a call with a second writeOnce, instead of skipping it', async (t) => {
     const cart = await openCart(t, postgres)
-    await t.rejects(openTab(t, cart.server).api.writeTwice(), { statusCode: 500 })
+    const { api } = openTab(t, cart.server)
+    await t.rejects(api.writeTwice(), { name: 'ReplyError', statusCode: 500 })
   })
 })

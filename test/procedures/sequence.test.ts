@@ -99,7 +99,7 @@ void t.test('rejects an invalid sequence with 400, and names the field', async (
 void t.test('a caller and a test client have a sequence only if it is passed', async (t) => {
   const { server: { app } } = await start(t, procedures)
   const apis: any[] = [
-    createCaller(procedures as any, { server: app } as any),
+    createCaller(procedures as any, { server: app } as never),
     (await connectInTest<any>(app, '/', { timeoutMs: 10_000 })).api
   ]
   for (const api of apis) {
