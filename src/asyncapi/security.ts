@@ -5,6 +5,26 @@ import type { AsyncApiOperation, AsyncApiSecurityScheme, Reference } from './typ
 type Requirements = NonNullable<FastifySchema['security']>
 type Schemes = NonNullable<AsyncApiOptions['securitySchemes']>
 
+/** The scheme of `ws.authenticate`, which needs no declaration. The console knows its name. */
+const LOGIN = 'websockAuth'
+const LOGIN_SCHEME: AsyncApiSecurityScheme = {
+  type: 'httpApiKey',
+  in: 'header',
+  name: 'Sec-WebSocket-Protocol',
+  description: 'Offer the subprotocols `websock-user.<id>` and `websock-token.<token>`, each ' +
+    'percent-encoded. With a session cookie, offer only the user. Outside a browser, ' +
+    '`Authorization: Bearer <token>` can replace both. The server closes with 4401 for a wrong ' +
+    'credential, and with 3000 when the login expires.'
+}
+
+/** Adds the scheme of `ws.authenticate` to those of the app, if one of `requirements` names it. */
+export function withLoginScheme (
+  schemes: Schemes | undefined, requirements: Requirements = []
+): Schemes | undefined {
+  const isUsed = requirements.some((requirement) => Object.hasOwn(requirement, LOGIN))
+  return isUsed ? { [LOGIN]: LOGIN_SCHEME, ...schemes } : schemes
+}
+
 /**
  * Describes the security of an operation. In AsyncAPI any one listed scheme is sufficient, so all
  * schemes are listed, and the description says what the list cannot express.

@@ -9,10 +9,13 @@ import { request as requestHttps, type RequestOptions } from 'node:https'
 import type { Duplex } from 'node:stream'
 import { after } from './real-time.ts'
 import type { Expectation } from './transcript.ts'
+import { encodeLogin } from '../wire/auth.ts'
 import { isCodec } from '../wire/codec.ts'
 import type { ExpectOptions, Refusal } from './types.ts'
 
 export interface UpgradeOptions {
+  /** The login for `ws.authenticate`, sent as by the client's `auth`. A cookie needs no token. */
+  readonly auth?: { readonly user: string | number, readonly token?: string }
   /** Additional request headers, such as `cookie`, `origin` or `authorization`. */
   readonly headers?: OutgoingHttpHeaders
   /** The subprotocols that the client offers, in order of preference. */
@@ -41,6 +44,8 @@ export async function askForUpgrade (
   fail: Expectation
 ): Promise<Answer> {
   const { subprotocols = codec === 'raw' || isCodec(codec) ? [] : Object.keys(codec) } = options
+  const { auth } = options
+  const offer = [...subprotocols, ...auth ? encodeLogin(String(auth.user), auth.token) : []]
   const request = (isTls ? requestHttps : requestHttp)({
     ...target,
     headers: {
@@ -48,7 +53,7 @@ export async function askForUpgrade (
       upgrade: 'websocket',
       'sec-websocket-version': '13',
       'sec-websocket-key': randomBytes(16).toString('base64'),
-      ...(subprotocols.length > 0 && { 'sec-websocket-protocol': subprotocols.join(', ') }),
+      ...(offer.length > 0 && { 'sec-websocket-protocol': offer.join(', ') }),
       ...Object.fromEntries(Object.entries(headers).filter(([, value]) => value !== undefined))
     }
   })

@@ -4,6 +4,7 @@ import { withDates } from './dates.mjs'
 import { h, inline } from './dom.mjs'
 import { createForm } from './form.mjs'
 import { Log } from './log.mjs'
+import { USER_PROTOCOL } from './login.mjs'
 import { isRecord } from './model.mjs'
 import { parse, parseBytes, show } from './payload.mjs'
 import { sample } from './sample.mjs'
@@ -138,7 +139,8 @@ export class Console {
     this.#setState('connecting')
     socket.addEventListener('open', () => {
       this.#setState('connected')
-      this.#note('connected', socket.protocol ? `${url}\nsubprotocol ${socket.protocol}` : url)
+      const hasProtocol = socket.protocol !== '' && !socket.protocol.startsWith(USER_PROTOCOL)
+      this.#note('connected', hasProtocol ? `${url}\nsubprotocol ${socket.protocol}` : url)
     })
     socket.addEventListener('message', ({ data }) => this.#receive(data))
     socket.addEventListener('close', ({ code, reason }) => {

@@ -1,11 +1,12 @@
 import { h } from './dom.mjs'
+import { isLoginScheme, loginProtocols } from './login.mjs'
 import { nameOf } from './model.mjs'
 import { sample } from './sample.mjs'
 import { constraintsOf } from './schema.mjs'
 
 /**
- * Creates the handshake form: server, path, query and subprotocol. `read` returns the arguments for
- * `new WebSocket`.
+ * Creates the handshake form: server, path, query, subprotocol and login. `read` returns the
+ * arguments for `new WebSocket`.
  */
 export function createForm (channel, model) {
   const { address, parameters = {}, security, bindings: { ws } } = channel
@@ -32,6 +33,8 @@ export function createForm (channel, model) {
   const protocols = headers.properties?.['sec-websocket-protocol']?.examples ?? []
   const isProtocolRequired = headers.required?.includes('sec-websocket-protocol') === true
   const subprotocol = createField('subprotocol', { enum: protocols }, isProtocolRequired)
+  const user = createField('auth.user', {}, false)
+  const token = createField('auth.token', {}, false)
   const urlPreview = h('code.url', { 'aria-live': 'polite' })
   const read = () => {
     const values = queryFields
@@ -39,7 +42,8 @@ export function createForm (channel, model) {
     const search = new URLSearchParams(values).toString().replaceAll('+', '%20')
     const pathname = path.reduce(substitute, address) || '/'
     const url = `${server.read()}${pathname}${search && `?${search}`}`
-    return { url, protocols: subprotocol.read() }
+    const login = loginProtocols(user.read()[0], token.read()[0])
+    return { url, protocols: [...subprotocol.read(), ...login] }
   }
   const showUrl = () => { urlPreview.textContent = read().url }
   const element = h('fieldset.fields', { input: showUrl },
@@ -47,7 +51,8 @@ export function createForm (channel, model) {
     path.map(({ field }) => field.element),
     queryFields.map(([, field]) => field.element),
     protocols.length > 0 && subprotocol.element,
-    headerNotice(headers, security),
+    security.some(isLoginScheme) && [user.element, token.element],
+    headerNotice(headers, security.filter((scheme) => !isLoginScheme(scheme))),
     urlPreview)
   showUrl()
   return { element, read }

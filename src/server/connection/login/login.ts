@@ -1,0 +1,165 @@
+import { LOGIN_AGAIN, LOGIN_EXPIRED, UNAUTHORIZED } from '../../../wire/auth.ts'
+import { closeCodes } from '../../../wire/close-codes.ts'
+import { FST_WEBSOCK_INVALID_LOGIN, FST_WEBSOCK_UNAUTHORIZED } from '../../errors.ts'
+import type { Claims, Verify } from '../../handler/login.ts'
+import type { Result } from '../../handler/result.ts'
+import { writeLog, type Log } from '../../log.ts'
+import type { ConnectionCore } from '../core.ts'
+import { endings, type Ending } from '../ending/ending.ts'
+import type { Applicant } from './applicant.ts'
+import { judge, type Rejection } from './verdict.ts'
+
+export interface LoginOwner extends ConnectionCore {
+  readonly getLog: Log
+  readonly timers: { expireAt (time: number, cause: Ending): void }
+  readonly appClose: { close (code: number, reason: string): void }
+  readonly termination: { isAbortByClose (error: unknown): boolean }
+  report (error: unknown, callback: string): void
+  fail (error: unknown, code: number): void
+}
+
+const EXPIRY = endings.app({ code: LOGIN_AGAIN, reason: LOGIN_EXPIRED })
+
+const UNNAMED_PAGE: Rejection = {
+  frame: { code: UNAUTHORIZED, reason: 'pass auth.user to connect()' },
+  problem: 'a browser has named no user: pass `auth: { user }` to `connect`'
+}
+
+const NEVER_CALLED = 'the client has the `auth` option, but nothing has checked its login. ' +
+  'Begin `init` with `await ws.authenticate(…)`, or remove `auth`'
+const NOT_AWAITED = '`init` must await it before it sends a message or returns'
+const MISPLACED = 'call it once, in `init`. To renew a login, call ws.reauthenticate'
+const NO_LOGIN = 'ws.reauthenticate renews a login, so `init` must have awaited ws.authenticate'
+
+/** Not a field of the connection, so that one without a login has none once `init` has ended. */
+const logins = new WeakMap<object, Login>()
+
+/** Implements `ws.authenticate` and `ws.reauthenticate`. The README has the invariants. */
+export class Login {
+  readonly #connection: LoginOwner
+  /** Undefined once `init` has ended, because it holds the request and the token. */
+  #applicant: Applicant | undefined
+  #hasBegun = false
+  /** Set once the login has been accepted. */
+  #user: string | undefined
+  /** What `authenticate` has rejected with, after it has closed the connection. */
+  #rejection: Error | undefined
+
+  /** Call it before `init`, and `initEnded` after it. */
+  static open (connection: LoginOwner, applicant: Applicant): Login {
+    const login = new Login(connection, applicant)
+    logins.set(connection, login)
+    return login
+  }
+
+  static of (connection: LoginOwner): Login {
+    return logins.get(connection) ?? new Login(connection, undefined)
+  }
+
+  private constructor (connection: LoginOwner, applicant: Applicant | undefined) {
+    this.#connection = connection
+    this.#applicant = applicant
+  }
+
+  authenticate<C extends Claims> (verify: Verify<C>): Promise<C> {
+    return markHandled(this.#authenticate(verify))
+  }
+
+  reauthenticate<C extends Claims> (verify: Verify<C>): Promise<C> {
+    return markHandled(this.#reauthenticate(verify))
+  }
+
+  /** Returns false, and closes the connection, if a message would precede the check. */
+  admitSend (): boolean {
+    const mistake = this.#findMistake()
+    if (mistake !== undefined) this.#fail(mistake)
+    return mistake === undefined
+  }
+
+  /** Throws if the result of `init` would admit a client, or send to one, that is unchecked. */
+  checkResult (result: Result<unknown> | undefined): void {
+    if (result?.type === 'stop' && result.messages === undefined) return
+    const mistake = this.#findMistake()
+    if (mistake !== undefined) throw mistake
+  }
+
+  /** Whether an error only says that `authenticate` has closed the connection. */
+  hasCaused (error: unknown): boolean {
+    return this.#rejection !== undefined && error === this.#rejection
+  }
+
+  initEnded (): void {
+    this.#applicant?.hideToken()
+    this.#applicant = undefined
+    if (!this.#hasBegun) logins.delete(this.#connection)
+  }
+
+  async #authenticate<C extends Claims> (verify: Verify<C>): Promise<C> {
+    const applicant = this.#applicant
+    if (applicant === undefined || this.#hasBegun) {
+      throw this.#fail(new FST_WEBSOCK_INVALID_LOGIN(MISPLACED))
+    }
+    this.#hasBegun = true
+    let verdict
+    try {
+      applicant.exposeToken()
+      verdict = await judge(verify, applicant.token, applicant.user)
+    } catch (error) {
+      throw this.#fail(error)
+    } finally {
+      applicant.hideToken()
+    }
+    if (!('claims' in verdict)) throw this.#reject(verdict)
+    if (applicant.isUnnamedPage) throw this.#reject(UNNAMED_PAGE)
+    return this.#accept(verdict.claims)
+  }
+
+  /** A failure closes nothing, because the earlier login still holds. */
+  async #reauthenticate<C extends Claims> (verify: Verify<C>): Promise<C> {
+    if (this.#user === undefined) throw this.#fail(new FST_WEBSOCK_INVALID_LOGIN(NO_LOGIN))
+    const verdict = await judge(verify, '', this.#user)
+    if ('claims' in verdict) return this.#accept(verdict.claims)
+    this.#log(verdict)
+    throw new FST_WEBSOCK_UNAUTHORIZED(verdict.frame.reason)
+  }
+
+  #accept<C extends Claims> (claims: C): C {
+    this.#user = String(claims.sub)
+    this.#connection.timers.expireAt(claims.exp * 1000, EXPIRY)
+    return claims
+  }
+
+  #reject (rejection: Rejection): Error {
+    const { code, reason } = rejection.frame
+    this.#log(rejection)
+    this.#connection.appClose.close(code, reason)
+    return (this.#rejection ??= new FST_WEBSOCK_UNAUTHORIZED(reason))
+  }
+
+  /** Closes for a fault of the server, after which the client tries again. */
+  #fail (error: unknown): Error {
+    const connection = this.#connection
+    if (!connection.termination.isAbortByClose(error)) connection.report(error, 'ws.authenticate')
+    connection.fail(error, closeCodes.internalError)
+    return (this.#rejection ??= new FST_WEBSOCK_UNAUTHORIZED('the check has failed'))
+  }
+
+  #log ({ frame: { code }, problem }: Rejection): void {
+    writeLog(this.#connection.getLog, 'info', { code, problem }, 'a websocket login was rejected')
+  }
+
+  /** Returns an error if the login is unchecked, and the client can still receive or be served. */
+  #findMistake (): Error | undefined {
+    const isExpected = this.#hasBegun || this.#applicant?.user !== undefined
+    if (!isExpected || this.#user !== undefined) return undefined
+    const { mailbox, transport } = this.#connection
+    if (mailbox.dropped && !transport.queue.open) return undefined
+    return new FST_WEBSOCK_INVALID_LOGIN(this.#hasBegun ? NOT_AWAITED : NEVER_CALLED)
+  }
+}
+
+/** With a forgotten `await`, any client could end the process by sending a wrong token. */
+function markHandled<Value> (promise: Promise<Value>): Promise<Value> {
+  promise.catch(() => {})
+  return promise
+}

@@ -1,0 +1,121 @@
+import t from 'tap'
+import { PollingWebSocket } from '../../src/client/polling/index.ts'
+import { createProcedure, defineWebsocketRoute } from '../../src/index.ts'
+import { drive } from '../../src/testing/index.ts'
+import { apiOf, errorOf, untilClosed } from '../example/helpers.ts'
+import { gate, until } from '../helpers/until.ts'
+import { ANOTHER_USER, claimsOf, skipSeconds, startLogin } from './helpers.ts'
+
+const EXPIRED = { code: 3000, reason: 'login expired' }
+const procedure = createProcedure()
+
+for (const [name, options] of Object.entries({
+  WebSocket: {}, 'long polling': { WebSocket: PollingWebSocket }
+})) {
+  void t.test(`${name}: a running write gets its reply, and the rest runs once`, async (t) => {
+    const stored = gate()
+    let writes = 0
+    const write = procedure.mutation({
+      async handler () {
+        if (++writes === 1) await stored.opened
+        return writes
+      }
+    })
+    const { handled, logs, open, sign } = await startLogin(t, {
+      handler: { procedures: { write } }, websocketOptions: { longPolling: true }
+    })
+    const refreshes: boolean[] = []
+    function getToken ({ refresh }: { refresh: boolean }): string {
+      refreshes.push(refresh)
+      return sign('ann')
+    }
+    const { client, ends, reports } = open({ ...options, auth: { user: 'ann', getToken } })
+    const results = Promise.all([1, 2, 3].map(() => apiOf(client).write()))
+    client.send({ value: 2 })
+    await until(() => writes === 1)
+    skipSeconds(t, 3601)
+    stored.open()
+    t.strictSame(await results, [1, 2, 3])
+    await until(() => handled.length === 2)
+    t.strictSame([ends, refreshes], [['3000 login expired'], [false, true]])
+    t.strictSame([handled, reports, logs], [[['ann', 1], ['ann', 2]], [], []])
+  })
+}
+
+void t.test('an old tab does not write as the next user', async (t) => {
+  const { handled, open, sign } = await startLogin(t)
+  const auth = { user: 'ann', getToken: () => sign(auth.user) }
+  const { client } = open({ auth })
+  await until(() => handled.length === 1)
+  auth.user = 'bob'
+  skipSeconds(t, 3601)
+  client.send({ value: 2 })
+  t.strictSame([await untilClosed(client), handled], [ANOTHER_USER, [['ann', 1]]])
+})
+
+/** A token is a user and a number of seconds. */
+function verify (token: string) {
+  const [sub = '', seconds] = token.split(' ')
+  if (sub === 'crash') throw new Error('the key server is unavailable')
+  return seconds === undefined ? undefined : claimsOf(sub, Number(seconds))
+}
+
+const route = defineWebsocketRoute({
+  websocketHandler: {
+    async init (_args, ws) {
+      await ws.authenticate(verify)
+    },
+    procedures: {
+      closeIn90s: procedure.mutation({
+        handler: (_input, { ws }) => ws?.closeAt(Date.now() + 90_000, 4000, 'sold')
+      }),
+      cancelClose: procedure.mutation({ handler: (_input, { ws }) => ws?.closeAt(null) }),
+      ...Object.fromEntries(['ann 120', 'bob 120', 'garbled', 'crash'].map((token) => [
+        token.split(' ')[0],
+        procedure.mutation({
+          async handler (_input, { ws }) { await ws?.reauthenticate(() => verify(token)) }
+        })
+      ]))
+    }
+  }
+})
+
+const driveWith = (token: string): Promise<any> => drive(route, { auth: { user: 'ann', token } })
+
+void t.test('the earlier of the expiry and ws.closeAt closes the connection', async (t) => {
+  await using expiring = await driveWith('ann 60')
+  await expiring.api.closeIn90s()
+  await expiring.api.cancelClose()
+  await expiring.advance(60_000)
+  t.strictSame(await expiring.closed, EXPIRED)
+
+  await using sold = await driveWith('ann 120')
+  await sold.api.closeIn90s()
+  await sold.advance(90_000)
+  t.strictSame(await sold.closed, { code: 4000, reason: 'sold' })
+})
+
+void t.test('a renewal moves the expiry', async (t) => {
+  await using driven = await driveWith('ann 60')
+  await driven.api.ann()
+  await driven.advance(90_000)
+  t.equal(driven.end, undefined)
+  await driven.advance(30_000)
+  t.strictSame(await driven.closed, EXPIRED)
+})
+
+void t.test('a renewal that fails leaves the earlier expiry', async (t) => {
+  await using driven = await driveWith('ann 60')
+  t.hasStrict(await errorOf(driven.api.bob()), { statusCode: 401 })
+  t.hasStrict(await errorOf(driven.api.garbled()), { statusCode: 401 })
+  t.hasStrict(await errorOf(driven.api.crash()), { statusCode: 500 })
+  t.equal(driven.end, undefined)
+  await driven.advance(60_000)
+  t.strictSame(await driven.closed, EXPIRED)
+})
+
+void t.test('a login with an infinite exp never expires', async (t) => {
+  await using driven = await driveWith('ann Infinity')
+  await driven.advance(100 * 86_400_000)
+  t.equal(driven.end, undefined)
+})

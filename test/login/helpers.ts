@@ -1,0 +1,77 @@
+import cookie from '@fastify/cookie'
+import jwt from '@fastify/jwt'
+import { WebSocket } from 'ws'
+import { typed } from '../../src/index.ts'
+import { openClient } from '../example/helpers.ts'
+import { startServer, type App, type Teardown } from '../helpers/server.ts'
+
+export const SECRET = 'a secret of more than 32 characters'
+export const REJECTED = { code: 4401, reason: 'login rejected' }
+export const ANOTHER_USER = { code: 4401, reason: 'another user is logged in' }
+
+export const inSeconds = (seconds: number): number => Math.floor(Date.now() / 1000) + seconds
+export const claimsOf = (sub: string, seconds = 3600) => ({ sub, exp: inSeconds(seconds) })
+
+/** A client class that sends these headers, as a browser sends its cookie and its origin. */
+export function withHeaders (headers: Record<string, string>) {
+  return class extends WebSocket {
+    constructor (url: string, protocols?: string[]) { super(url, protocols, { headers }) }
+  }
+}
+
+/** Moves `Date.now` ahead until the test ends. A connection notices that at its next message. */
+export function skipSeconds (t: Teardown, seconds: number): void {
+  const { now } = Date
+  t.teardown(() => { Date.now = now })
+  Date.now = () => now() + seconds * 1000
+}
+
+type Callback = (first: any, second: any, third: any) => unknown
+
+interface Setup {
+  readonly handler?: Readonly<Record<string, Callback | object | undefined>>
+  readonly websocketOptions?: object
+  readonly prepare?: (app: App) => unknown
+  readonly level?: 'trace'
+}
+
+/** Serves a route that logs in with a JWT. `handled` gets the user and the value of each message. */
+export async function startLogin (t: Teardown, setup: Setup = {}) {
+  const { handler, websocketOptions = {}, prepare, level = 'warn' } = setup
+  const handled: unknown[][] = []
+  const server = await startServer(t, async (app) => {
+    await app.register(cookie)
+    await app.register(jwt, { secret: SECRET, cookie: { cookieName: 'token', signed: false } })
+    await prepare?.(app)
+    app.get('/', {
+      schema: { websocket: { receive: typed(), send: typed() } },
+      websocketOptions,
+      websocketHandler: {
+        async init ({ request }: any, ws: any) {
+          const { sub } = await ws.authenticate(() => request.jwtVerify())
+          return ws.ok(sub)
+        },
+        handleIn ({ value }: any, user: string) { handled.push([user, value]) },
+        ...handler
+      }
+    } as never)
+  }, { level })
+
+  const sign = (sub: string | number, seconds = 3600, more = {}): string =>
+    server.app.jwt.sign({ sub, exp: inSeconds(seconds), ...more })
+
+  /** Connects the library's client, and queues one message. */
+  function open (options: object) {
+    const ends: string[] = []
+    const reports: unknown[] = []
+    const report = (message: unknown): void => { reports.push(message) }
+    const client = openClient(t, server.url('/'), { onDrop: report, onLost: report, ...options })
+    client.subscribe((state) => {
+      if ('code' in state) ends.push(`${state.code} ${state.reason}`.trim())
+    })
+    client.send({ value: 1 })
+    return { client, ends, reports }
+  }
+  const errors = (): unknown[] => server.logs.map(({ err }) => err?.message)
+  return { ...server, handled, sign, open, errors }
+}

@@ -1,0 +1,99 @@
+// Every mistake in `init` closes the connection before the client receives or runs anything.
+import t from 'tap'
+import { connect } from '../../src/testing/index.ts'
+import { gate, until, watchProcess } from '../helpers/until.ts'
+import { claimsOf, REJECTED, startLogin } from './helpers.ts'
+
+const never = (): Promise<never> => new Promise(() => {})
+const PRIVATE = { event: 'private' }
+
+const MISTAKES: Record<string, [RegExp, ((args: any, ws: any) => unknown) | undefined]> = {
+  'has no init': [/nothing has checked its login/, undefined],
+  'never calls it': [/nothing has checked its login/, (_args, ws) => ws.push(PRIVATE)],
+  'sends before it': [/nothing has checked its login/, async (_args, ws) => {
+    ws.send(PRIVATE)
+    await ws.authenticate(() => claimsOf('ann'))
+  }],
+  'returns without await': [/must await it/, (_args, ws) => {
+    ws.authenticate(never)
+    return ws.push(PRIVATE)
+  }],
+  'sends without await': [/must await it/, async (_args, ws) => {
+    ws.authenticate(never)
+    ws.send(PRIVATE)
+  }],
+  'asks without await': [/must await it/, async (_args, ws) => {
+    ws.authenticate(never)
+    await ws.ask(PRIVATE)
+  }],
+  'stops with a message without await': [/must await it/, (_args, ws) => {
+    ws.authenticate(never)
+    return ws.stop('normal', 1000, PRIVATE)
+  }],
+  'subscribes without await': [/must await it/, async (_args, ws) => {
+    ws.authenticate(never)
+    ws.subscribe('news')
+    await ws.subscriptionReady('news')
+    ws.server.websock.broadcast('news', PRIVATE)
+  }],
+  'calls it twice': [/call it once/, async (_args, ws) => {
+    await ws.authenticate(() => claimsOf('ann'))
+    await ws.authenticate(() => claimsOf('ann'))
+  }],
+  'renews without a login': [/renews a login/, (_args, ws) => ws.reauthenticate(never)]
+}
+
+for (const [name, [remedy, init]] of Object.entries(MISTAKES)) {
+  void t.test(`a route that ${name} closes with 1011, and logs the remedy`, async (t) => {
+    const { app, errors, handled } = await startLogin(t, { handler: { init } })
+    const client = await connect(app, '/', { auth: { user: 'ann', token: 'any' } })
+    client.send({ value: 1 })
+    t.equal((await client.closed).code, 1011)
+    await until(() => app.websock.connections.size === 0)
+    t.strictSame([client.received, handled, errors().length], [[], [], 1])
+    t.match(errors()[0], remedy)
+  })
+}
+
+void t.test('catching the rejection admits nobody', async (t) => {
+  async function init (_args: unknown, ws: any) {
+    await ws.authenticate(() => undefined).catch(() => {})
+    return ws.push(PRIVATE, 'guest')
+  }
+  const { app, handled, logs } = await startLogin(t, { handler: { init } })
+  const client = await connect(app, '/')
+  client.send({ value: 1 })
+  t.strictSame([await client.closed, client.received, handled, logs], [REJECTED, [], [], []])
+})
+
+void t.test('a rejection that nobody awaits does not end the process', async (t) => {
+  const unhandled = watchProcess(t, 'unhandledRejection')
+  function init (_args: unknown, ws: any) { ws.authenticate(() => undefined) }
+  const { app } = await startLogin(t, { handler: { init } })
+  await (await connect(app, '/')).closed
+  t.strictSame(unhandled, [])
+})
+
+void t.test('init can reject a client before it checks the login', async (t) => {
+  const init = (_args: unknown, ws: any) => ws.stop('normal', [4404, 'no such room'])
+  const { app, logs } = await startLogin(t, { handler: { init } })
+  const client = await connect(app, '/', { auth: { user: 'ann' } })
+  t.strictSame([await client.closed, logs], [{ code: 4404, reason: 'no such room' }, []])
+})
+
+for (const [claims, expected] of [[undefined, []], [claimsOf('ann'), [['ann', 1]]]]) {
+  void t.test(`the message of a client that has left awaits the check: ${!!claims}`, async (t) => {
+    const checked = gate()
+    async function init (_args: unknown, ws: any) {
+      await ws.authenticate(() => checked.opened.then(() => claims)).catch(() => {})
+      return ws.ok('ann')
+    }
+    const { app, handled } = await startLogin(t, { handler: { init } })
+    const client = await connect(app, '/', { auth: { user: 'ann' } })
+    client.send({ value: 1 })
+    await client.close()
+    checked.open()
+    await until(() => app.websock.connections.size === 0)
+    t.strictSame(handled, expected)
+  })
+}
