@@ -2,6 +2,7 @@ import type { Page } from 'playwright-core'
 import t, { type Test } from 'tap'
 import { asyncapi } from '../../src/asyncapi/index.ts'
 import { createProcedure, typed } from '../../src/index.ts'
+import { sendJson } from '../example/helpers.ts'
 import { openPage, skipWithout } from '../helpers/browser.ts'
 import { startExample } from '../helpers/example.ts'
 import { startServer } from '../helpers/server.ts'
@@ -72,10 +73,13 @@ void t.test('logs in to the kanban route, and calls its procedures', { ...option
   const { page, problems } = await openPage(t, `http://127.0.0.1:${port}/docs`)
   await page.setViewportSize({ width: 1400, height: 900 })
   await page.click('.card:has-text("/ws/kanban")')
+  const login = await sendJson(`http://127.0.0.1:${port}/kanban/login`, 'POST', { user: 'ann' })
+  const token = await login.text()
+  await page.fill('[name="auth.user"]', 'ann')
+  await page.fill('[name="auth.token"]', token)
   await connect(page)
-  await page.waitForSelector('.log li[data-direction=down]')
-  await page.click('.composer .primary')
   t.match(await call(page, 'boards.list'), '"launch"')
   t.match(await call(page, 'boards.watch'), '"cards"')
+  t.equal((await page.innerText('.log')).includes(token), false)
   t.strictSame(problems, [])
 })

@@ -72,3 +72,8 @@ void t.test('describes combined schemes, roles, scopes and an empty requirement'
       'Authentication is optional.'
   })
 })
+
+void t.test('describes the login of ws.authenticate without a declaration', async (t) => {
+  const { security } = await describeRoute(t, [{ websockAuth: [] }])
+  t.strictSame(security, [referTo('websockAuth')])
+})

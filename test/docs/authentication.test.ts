@@ -1,15 +1,12 @@
 // Runs the routes of the guide "Authentication", and the examples that follow them.
 import jwt from '@fastify/jwt'
-import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
 import t, { type Test } from 'tap'
 import { WebSocket } from 'ws'
-import { z } from 'zod'
-import { apiOf, openClient, startPlugin } from '../example/helpers.ts'
+import { openClient, startPlugin } from '../example/helpers.ts'
 import { connect, refused } from '../helpers/client.ts'
-import { buildApp, startRoute, startServer, type TestServer } from '../helpers/server.ts'
-import { gate, until } from '../helpers/until.ts'
-import { test } from '../pubsub/frozen-clock.ts'
-import { runBlock } from './run-block.ts'
+import { buildApp, echo, startServer, type TestServer } from '../helpers/server.ts'
+import { until } from '../helpers/until.ts'
+import { runBlock, startBlock } from './run-block.ts'
 
 const GUIDE = 'guides/authentication'
 const SECRET = 'a secret of more than 32 characters'
@@ -34,7 +31,7 @@ for (const [name, [path, start]] of Object.entries(SESSION_ROUTES)) {
       return SECRET
     })
     const headers = await sign(t, SECRET, 3600)
-    const client = openClient(t, url(`${path}?user=ann`), {
+    const client = openClient(t, url(path), {
       WebSocket: class extends WebSocket {
         constructor (address: string) { super(address, { headers }) }
       }
@@ -54,117 +51,42 @@ for (const [name, [path, start]] of Object.entries(SESSION_ROUTES)) {
       await sign(t, 'another secret', 3600),
       await sign(t, SECRET, -3600)
     ]) {
-      const client = await connect(t, url(`${path}?user=ann`), { headers })
-      t.strictSame(await client.closed, { code: 4401, reason: 'unauthorized' })
+      const client = await connect(t, url(path), { headers })
+      t.strictSame(await client.closed, { code: 4401, reason: 'login rejected' })
     }
     t.strictSame(logs, [])
   })
 }
 
-void t.test("under zod's compilers, the cookie route needs its schema in zod", async (t) => {
-  const start = (scope: object) => startServer(t, async (app) => {
-    app.setValidatorCompiler(validatorCompiler)
-    app.setSerializerCompiler(serializerCompiler)
-    await app.register(jwt, { secret: SECRET })
-    await runBlock(GUIDE, 'jwtVerify', { app, ...scope })
+void t.test('the client of the guide refreshes its token for another verifier', async (t) => {
+  const expiresAt = new Date(Date.now() + 3_600_000)
+  const findSession = async (token: string) =>
+    token === 'fresh' ? { userId: 7, role: 'cook', expiresAt } : undefined
+  const { app, logs, url } = await startBlock(t, GUIDE, 'findSession', { findSession })
+  await runBlock(GUIDE, 'getAccessToken', {
+    connect: (_url: string, options: object) => openClient(t, url('/ws'), options),
+    getAccessToken: async (refresh: boolean) => refresh ? 'fresh' : 'stale',
+    user: '7'
   })
-  const headers = await sign(t, SECRET, 3600)
-
-  const unchanged = await start({})
-  t.equal((await refused(unchanged.url('/ws?user=ann'), { headers })).status, 500)
-
-  const { app, url, logs } = await start({ Type: { Object: z.object, String: z.string } })
-  await connect(t, url('/ws?user=ann'), { headers })
   await until(() => countAccepted(app) === 1)
   t.strictSame(logs, [])
 })
 
-const TOKEN_ROUTES = {
-  'the guide': ['/ws', (t: Test) => startTokenRoute(t, async () => undefined)],
-  'the kanban app': ['/ws/kanban', (t: Test) =>
-    startPlugin(t, 'kanban/server/kanban', { options: { secret: SECRET } })]
-} as const
-
-for (const [name, [path, start]] of Object.entries(TOKEN_ROUTES)) {
-  /** Connects a client, which receives the question and does not answer. */
-  async function startSilent (t: Test) {
-    const server = await start(t)
-    const client = await connect(t, server.url(path))
-    await client.next()
-    return { ...server, client }
-  }
-
-  test(`${name}: a client that sends no token gets 3008, and is no failure`, async (t, clock) => {
-    const { client, logs } = await startSilent(t)
-    await clock.advance(9900)
-    t.strictSame(await client.closed, { code: 3008, reason: 'no token in time' })
-    t.strictSame(logs, [])
+void t.test('the hook of the guide admits a token only to ws.authenticate', async (t) => {
+  const { app, url } = await startServer(t, async (app) => {
+    await app.register(jwt, { secret: SECRET })
+    await runBlock(GUIDE, 'websockToken', { app })
+    await runBlock(GUIDE, 'jwtVerify', { app })
+    app.get('/unported', { websocketHandler: echo })
   })
+  const token = app.jwt.sign({ sub: 'ann' }, { expiresIn: '1h' })
+  openClient(t, url('/ws'), { auth: { user: 'ann', getToken: () => token } })
+  await until(() => countAccepted(app) === 1)
 
-  test(`${name}: a client that disconnects before it answers is no failure`, async (t, clock) => {
-    const { app, client, logs } = await startSilent(t)
-    client.socket.terminate()
-    await until(() => app.websock.connections.size === 0)
-    await clock.runUntilSettled(app.websock.drain())
-    t.strictSame(logs, [])
-  })
-
-  test(`${name}: a shutdown lets a client that has not answered reconnect`, async (t, clock) => {
-    const { app, client, logs } = await startSilent(t)
-    void app.websock.drain()
-    await clock.advance(1100)
-    t.equal((await client.closed).code, 3008)
-    t.strictSame(logs, [])
-  })
-}
-
-void t.test('a failure of verifyToken is logged, and the client reconnects', async (t) => {
-  const failOnce = () => {
-    let checks = 0
-    return async (sub: string) => {
-      if (++checks === 1) throw new Error(OUTAGE)
-      return { sub, exp: Date.now() / 1000 + 3600 }
-    }
-  }
-  const guide = await startTokenRoute(t, failOnce())
-  openClient(t, guide.url('/ws')).answer('authenticate', () => ({ token: 'ann' }))
-  await until(() => countAccepted(guide.app) === 1)
-  t.strictSame(errorsOf(guide.logs), [OUTAGE])
-
-  const options = { verifyToken: failOnce() }
-  const recipe = await startPlugin(t, 'recipes/token-auth', { options })
-  const client = openClient(t, recipe.url('/ws/token'))
-  client.answer('authenticate', () => ({ token: 'ann' }))
-  t.equal(await apiOf(client).whoami(undefined, { retry: true }), 'ann')
-  t.strictSame(errorsOf(recipe.logs), [OUTAGE])
+  const protocols = ['websock-user.ann', 'websock-token.unchecked']
+  t.equal((await (await connect(t, url('/unported'), { protocols })).closed).code, 1011)
+  t.equal((await refused(url('/ws'))).status, 401)
 })
-
-void t.test("closeAt aborts a running callback's signal, and discards its reply", async (t) => {
-  const stored = gate()
-  let isAborted: boolean | undefined
-  const { url } = await startRoute(t, {
-    async handleIn (_order, _state, ws) {
-      ws.closeAt(Date.now() + 1, 4403, 'the session has expired')
-      await stored.opened
-      isAborted = ws.signal.aborted
-      return ws.push('confirmed')
-    }
-  })
-  const client = await connect(t, url('/'))
-  client.send('order')
-  t.equal((await client.closed).code, 4403)
-  stored.open()
-  await until(() => isAborted !== undefined)
-  t.strictSame([isAborted, client.received], [true, []])
-})
-
-function startTokenRoute (t: Test, verifyToken: (token: string) => unknown): Promise<TestServer> {
-  return startServer(t, (app) => {
-    app.setValidatorCompiler(validatorCompiler)
-    app.setSerializerCompiler(serializerCompiler)
-    return runBlock(GUIDE, 'verifyToken', { app, z, verifyToken })
-  })
-}
 
 /** Returns the headers of Ann, with a token that expires in this many seconds. */
 async function sign (t: Test, secret: string, seconds: number) {

@@ -21,11 +21,9 @@ const LOGIN = { method: 'POST', body: { name: 'ann', password: 'right' } } as co
 for (const prefix of ['', '/api', '/api/']) {
   void t.test(`the console's hook protects only the console under '${prefix}'`, async (t) => {
     const isStaff = (request: FastifyRequest) => request.jwtVerify().then(() => true, () => false)
-    const verifyToken = async (sub: string) => ({ sub, exp: Date.now() / 1000 + 3600 })
     const { app, url } = await startWithRecipes(t, (root) => root.register(async (app) => {
       await runBlock('guides/asyncapi', 'isStaff', { app, asyncapi, isStaff })
       await app.register(fastifyPlugin(loadModule(readCookieRecipe('typebox')).auth), AUTH_OPTIONS)
-      await app.register(loadPlugin('recipes/token-auth'), { verifyToken })
       app.get('/docs-archive', async () => 'public')
     }, { prefix }))
     const base = prefix.replace(/\/$/, '')
@@ -42,8 +40,8 @@ for (const prefix of ['', '/api', '/api/']) {
     t.equal(await statusOf('/login', LOGIN), 204)
     t.equal(await statusOf('/docs-archive'), 200)
     t.equal(await statusOf('/missing'), 404)
-    const client = openClient(t, url(`${base}/ws/token`))
-    client.answer('authenticate', () => ({ token: 'ann' }))
+    const auth = { user: 'ann', getToken: () => cookies[0]!.value }
+    const client = openClient(t, url(`${base}/ws/me`), { auth })
     t.equal(await apiOf(client).whoami(), 'ann')
   })
 }
@@ -67,7 +65,7 @@ void t.test('the cookie recipe works with its changes for zod', async (t) => {
   })
   const { cookies } = await app.inject({ url: '/login', ...LOGIN })
   const headers = { cookie: `token=${cookies[0]!.value}` }
-  const ann = await connect(t, url('/ws/me?user=ann'), { headers })
+  const ann = await connect(t, url('/ws/me'), { headers })
 
   t.strictSame(await ann.askJson({ $call: 'whoami', ref: '1' }), { $reply: '1', result: 'ann' })
 })

@@ -32,11 +32,14 @@ void t.test('the Back button', { skip: skipWithout('chromium'), timeout: 280_000
         window.client = client`)
       const received: string[] = []
       const { http } = await startServer(t, (app) => {
-        servePage('<body><script>user = ""</script>', script)(app)
+        servePage('<html data-user="ann"><body><script>user = "ann"</script>', script)(app)
         app.get('/login', async () => 'Log in')
         app.post('/logout', async () => '')
         app.get('/ws', {
-          websocketHandler: { handleIn ({ data }) { received.push(JSON.parse(String(data))) } }
+          websocketHandler: {
+            async init (_args, ws) { await ws.authenticate(() => ({ sub: 'ann', exp: Infinity })) },
+            handleIn ({ data }) { received.push(JSON.parse(String(data))) }
+          }
         })
       })
 

@@ -157,7 +157,8 @@ async function openTab (t: Test, link: Proxy, user: string, cookie: string) {
 async function connectAs (t: Test, link: Proxy, user: string, cookie: string) {
   const { checkOrigin: [origin] } = await readChecklist()
   const closeCodes: number[] = []
-  const client = openClient(t, `ws://127.0.0.1:${link.port}/ws?${new URLSearchParams({ user })}`, {
+  const client = openClient(t, `ws://127.0.0.1:${link.port}/ws`, {
+    auth: { user },
     WebSocket: class extends WebSocket {
       constructor (url: string, protocols: string[]) {
         super(url, protocols, { origin, headers: { cookie } })

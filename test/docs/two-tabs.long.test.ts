@@ -55,7 +55,7 @@ for (const [name, recipe] of Object.entries(RECIPES)) {
     const site = await startSite(t, recipe)
     const { page: oldTab } = await openPage(t, site.http('/'))
     await oldTab.waitForFunction('closes.length > 0')
-    t.strictSame(await oldTab.evaluate('closes'), ['4401 unauthorized'], 'before the login')
+    t.strictSame(await oldTab.evaluate('closes'), ['4401 logged out'], 'before the login')
 
     await site.logIn(oldTab, ANN)
     await oldTab.evaluate('api.notes.add("first")')
@@ -76,6 +76,7 @@ for (const [name, recipe] of Object.entries(RECIPES)) {
     t.strictSame(site.stored, [[ANN, 'first'], ['bob', 'second'], ['bob', 'queued']])
   })
 
+  if (name === 'React with sessions') continue
   void t.test(`${name}: the client works in an app without a login`, { skip }, async (t) => {
     const site = await startSite(t, { ...recipe, render: () => '' }, '/public')
     const { page } = await openPage(t, site.http('/'))
@@ -88,21 +89,20 @@ void t.test('a server render calls as the user of its request', async (t) => {
   const { app, url, stored } = await startSite(t, RECIPES['Next.js']!)
   const cookieOf = (sub: string) => `csrf_token=a.b; token=${app.jwt.sign({ sub })}; theme=dark`
 
-  async function add (cookie: string, path = '/ws'): Promise<void> {
+  async function add (cookie: string): Promise<void> {
     const after = (close: () => void) => t.teardown(close)
-    const { getApi } = loadBlock(REACT, 'get-api.ts', { cookie, url: url(path), after })
+    const { getApi } = loadBlock(REACT, 'get-api.ts', { cookie, url: url('/ws'), after })
     const api = await getApi()
     await api.notes.add('milk')
   }
 
   await add(cookieOf(ANN))
   await add(cookieOf('bob'))
-  await add('', '/public')
   const unsigned = cookieOf('bob').replace(/[\w-]+; theme/, '; theme')
   for (const cookie of ['', 'token=not.a.token', unsigned]) {
     await t.rejects(add(cookie), /4401/)
   }
-  t.strictSame(stored, [[ANN, 'milk'], ['bob', 'milk'], ['guest', 'milk']])
+  t.strictSame(stored, [[ANN, 'milk'], ['bob', 'milk']])
 })
 
 /** Serves a page whose client connects to `path`: the cookie route, or `/public`. */

@@ -1,10 +1,8 @@
 import jwt from '@fastify/jwt'
 import t from 'tap'
 import { connect } from '../helpers/client.ts'
-import { startProxy } from '../helpers/proxy.ts'
 import { buildApp, type Teardown } from '../helpers/server.ts'
-import { turns, until } from '../helpers/until.ts'
-import { apiOf, errorOf, openClient, sendJson, startPlugin, untilClosed } from './helpers.ts'
+import { sendJson, startPlugin } from './helpers.ts'
 
 const SECRET = 'a secret of more than 32 characters'
 const WHOAMI = { $call: 'whoami', ref: '1' }
@@ -22,7 +20,7 @@ async function startWithCookies (t: Teardown) {
     ...server,
     cookieFor: (claims: object) => `token=${signer.jwt.sign(claims)}`,
     connectAs: (user: string, cookie: string) =>
-      connect(t, server.url(`/ws/me?user=${user}`), { headers: { cookie } })
+      connect(t, server.url('/ws/me'), { headers: { cookie }, protocols: [`websock-user.${user}`] })
   }
 }
 
@@ -47,7 +45,7 @@ void t.test('cookies: closes with 4401 without a valid session', async (t) => {
   }
   for (const [name, cookie] of Object.entries(cookies)) {
     const client = await connectAs('ann', cookie)
-    t.strictSame(await client.closed, { code: 4401, reason: 'unauthorized' }, name)
+    t.strictSame(await client.closed, { code: 4401, reason: 'login rejected' }, name)
   }
 })
 
@@ -71,68 +69,7 @@ void t.test('cookies: handles no message after the session has expired', async (
   Date.now = () => now() + 61_000
   ann.send(WHOAMI)
 
-  t.strictSame(await ann.closed, { code: 4403, reason: 'the session has expired' })
+  t.strictSame(await ann.closed, { code: 3000, reason: 'login expired' })
   t.equal(ann.received.length, 1)
   t.strictSame(await bob.askJson(WHOAMI), { $reply: '1', result: 'bob' })
-})
-
-/** Starts the token recipe, and a client that answers with `tokens` in turn. */
-async function startWithTokens (t: Teardown, tokens: string[]) {
-  const verified: string[] = []
-  async function verifyToken (token: string) {
-    verified.push(token)
-    if (token === 'crash') throw new Error('the identity provider is down')
-    if (token === 'invalid') return undefined
-    return { sub: token.split(' ')[0], exp: inSeconds(token.endsWith('expired') ? -1 : 60) }
-  }
-  const server = await startPlugin(t, 'recipes/token-auth', { options: { verifyToken } })
-  const proxy = await startProxy(t, server.port)
-  const client = openClient(t, `ws://127.0.0.1:${proxy.port}/ws/token`)
-  client.answer('authenticate', async () => {
-    await turns()
-    return { token: tokens.shift() }
-  })
-  const whoami = () => apiOf(client).whoami(undefined, { retry: true })
-  const renew = (token: string) => apiOf(client).renew(token)
-  return { client, proxy, verified, whoami, renew }
-}
-
-void t.test('tokens: a queued request waits for an async token, on every connection', async (t) => {
-  const { proxy, verified, whoami } = await startWithTokens(t, ['ann 1', 'ann 2'])
-  t.equal(await whoami(), 'ann')
-  proxy.cut()
-  t.equal(await whoami(), 'ann')
-  t.strictSame(verified, ['ann 1', 'ann 2'])
-})
-
-void t.test('tokens: an invalid token closes the client and fails its requests', async (t) => {
-  const { client, whoami } = await startWithTokens(t, ['invalid'])
-  t.match(await errorOf(whoami()), { code: 'closed' })
-  t.strictSame(await untilClosed(client), { code: 4401, reason: 'unauthorized' })
-})
-
-void t.test('tokens: the client reconnects if the verification crashes', async (t) => {
-  const { verified, whoami } = await startWithTokens(t, ['crash', 'ann'])
-  await until(() => verified.length === 2)
-  t.equal(await whoami(), 'ann')
-})
-
-void t.test('tokens: a failed renewal leaves the connection open', async (t) => {
-  const { verified, whoami, renew } = await startWithTokens(t, ['ann'])
-  t.match(await errorOf(renew('invalid')), { statusCode: 401 })
-  t.match(await errorOf(renew('bob')), { statusCode: 401 })
-  t.match(await errorOf(renew('crash')), { statusCode: 500 })
-  t.equal(await whoami(), 'ann')
-  t.strictSame(verified, ['ann', 'invalid', 'bob', 'crash'])
-})
-
-void t.test('tokens: a renewal replaces the deadline', async (t) => {
-  const { client, verified, whoami, renew } = await startWithTokens(t, ['ann 1', 'ann 2'])
-  await whoami()
-  const states: object[] = []
-  client.subscribe((state) => { states.push(state) })
-  // The connection may close before the reply.
-  await Promise.allSettled([renew('ann expired')])
-  await until(() => verified.includes('ann 2'))
-  t.match(states[1], { status: 'waiting', code: 3000, reason: 'the token has expired' })
 })

@@ -18,8 +18,7 @@ const BROKERS: Record<string, (t: Test) => Promise<NodeJS.ProcessEnv>> = {
 
 async function logIn (t: Test, server: ExampleServer, user: string): Promise<any> {
   const token = await (await sendJson(server.http('/kanban/login'), 'POST', { user })).text()
-  const client = openClient(t, server.ws('/ws/kanban'))
-  client.answer('authenticate', () => ({ token }))
+  const client = openClient(t, server.ws('/ws/kanban'), { auth: { user, getToken: () => token } })
   return createApi(client)
 }
 

@@ -31,7 +31,6 @@ const PLUGINS: Record<string, object> = {
   'recipes/resumable-response': {},
   'recipes/takeover': {},
   'recipes/takeover-postgres': { db },
-  'recipes/token-auth': {},
   stream: {}
 }
 

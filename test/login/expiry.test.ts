@@ -30,7 +30,9 @@ for (const [name, options] of Object.entries({
       return sign('ann')
     }
     const { client, ends, reports } = open({ ...options, auth: { user: 'ann', getToken } })
-    const results = Promise.all([1, 2, 3].map(() => apiOf(client).write()))
+    // The calls must outlast the skipped time.
+    const timeoutMs = 7_200_000
+    const results = Promise.all([1, 2, 3].map(() => apiOf(client).write(undefined, { timeoutMs })))
     client.send({ value: 2 })
     await until(() => writes === 1)
     skipSeconds(t, 3601)

@@ -19,16 +19,19 @@ export function withHeaders (headers: Record<string, string>) {
   }
 }
 
+const { now: realNow } = Date
+
 /** Moves `Date.now` ahead until the test ends. A connection notices that at its next message. */
 export function skipSeconds (t: Teardown, seconds: number): void {
   const { now } = Date
-  t.teardown(() => { Date.now = now })
+  t.teardown(() => { Date.now = realNow })
   Date.now = () => now() + seconds * 1000
 }
 
 type Callback = (first: any, second: any, third: any) => unknown
 
 interface Setup {
+  readonly path?: string
   readonly handler?: Readonly<Record<string, Callback | object | undefined>>
   readonly websocketOptions?: object
   readonly prepare?: (app: App) => unknown
@@ -37,13 +40,13 @@ interface Setup {
 
 /** Serves a route that logs in with a JWT. `handled` gets the user and the value of each message. */
 export async function startLogin (t: Teardown, setup: Setup = {}) {
-  const { handler, websocketOptions = {}, prepare, level = 'warn' } = setup
+  const { path = '/', handler, websocketOptions = {}, prepare, level = 'warn' } = setup
   const handled: unknown[][] = []
   const server = await startServer(t, async (app) => {
     await app.register(cookie)
     await app.register(jwt, { secret: SECRET, cookie: { cookieName: 'token', signed: false } })
     await prepare?.(app)
-    app.get('/', {
+    app.get(path, {
       schema: { websocket: { receive: typed(), send: typed() } },
       websocketOptions,
       websocketHandler: {
@@ -65,7 +68,7 @@ export async function startLogin (t: Teardown, setup: Setup = {}) {
     const ends: string[] = []
     const reports: unknown[] = []
     const report = (message: unknown): void => { reports.push(message) }
-    const client = openClient(t, server.url('/'), { onDrop: report, onLost: report, ...options })
+    const client = openClient(t, server.url(path), { onDrop: report, onLost: report, ...options })
     client.subscribe((state) => {
       if ('code' in state) ends.push(`${state.code} ${state.reason}`.trim())
     })

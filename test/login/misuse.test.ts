@@ -1,10 +1,11 @@
 // Every mistake in `init` closes the connection before the client receives or runs anything.
 import t from 'tap'
-import { connect } from '../../src/testing/index.ts'
+import { connect } from '../helpers/client.ts'
 import { gate, until, watchProcess } from '../helpers/until.ts'
 import { claimsOf, REJECTED, startLogin } from './helpers.ts'
 
 const never = (): Promise<never> => new Promise(() => {})
+const AS_ANN = { protocols: ['websock-user.ann', 'websock-token.any'] }
 const PRIVATE = { event: 'private' }
 
 const MISTAKES: Record<string, [RegExp, ((args: any, ws: any) => unknown) | undefined]> = {
@@ -45,8 +46,8 @@ const MISTAKES: Record<string, [RegExp, ((args: any, ws: any) => unknown) | unde
 
 for (const [name, [remedy, init]] of Object.entries(MISTAKES)) {
   void t.test(`a route that ${name} closes with 1011, and logs the remedy`, async (t) => {
-    const { app, errors, handled } = await startLogin(t, { handler: { init } })
-    const client = await connect(app, '/', { auth: { user: 'ann', token: 'any' } })
+    const { app, errors, handled, url } = await startLogin(t, { handler: { init } })
+    const client = await connect(t, url('/'), AS_ANN)
     client.send({ value: 1 })
     t.equal((await client.closed).code, 1011)
     await until(() => app.websock.connections.size === 0)
@@ -60,8 +61,8 @@ void t.test('catching the rejection admits nobody', async (t) => {
     await ws.authenticate(() => undefined).catch(() => {})
     return ws.push(PRIVATE, 'guest')
   }
-  const { app, handled, logs } = await startLogin(t, { handler: { init } })
-  const client = await connect(app, '/')
+  const { handled, logs, url } = await startLogin(t, { handler: { init } })
+  const client = await connect(t, url('/'))
   client.send({ value: 1 })
   t.strictSame([await client.closed, client.received, handled, logs], [REJECTED, [], [], []])
 })
@@ -69,15 +70,15 @@ void t.test('catching the rejection admits nobody', async (t) => {
 void t.test('a rejection that nobody awaits does not end the process', async (t) => {
   const unhandled = watchProcess(t, 'unhandledRejection')
   function init (_args: unknown, ws: any) { ws.authenticate(() => undefined) }
-  const { app } = await startLogin(t, { handler: { init } })
-  await (await connect(app, '/')).closed
+  const { url } = await startLogin(t, { handler: { init } })
+  await (await connect(t, url('/'))).closed
   t.strictSame(unhandled, [])
 })
 
 void t.test('init can reject a client before it checks the login', async (t) => {
   const init = (_args: unknown, ws: any) => ws.stop('normal', [4404, 'no such room'])
-  const { app, logs } = await startLogin(t, { handler: { init } })
-  const client = await connect(app, '/', { auth: { user: 'ann' } })
+  const { logs, url } = await startLogin(t, { handler: { init } })
+  const client = await connect(t, url('/'), AS_ANN)
   t.strictSame([await client.closed, logs], [{ code: 4404, reason: 'no such room' }, []])
 })
 
@@ -88,10 +89,11 @@ for (const [claims, expected] of [[undefined, []], [claimsOf('ann'), [['ann', 1]
       await ws.authenticate(() => checked.opened.then(() => claims)).catch(() => {})
       return ws.ok('ann')
     }
-    const { app, handled } = await startLogin(t, { handler: { init } })
-    const client = await connect(app, '/', { auth: { user: 'ann' } })
+    const { app, handled, url } = await startLogin(t, { handler: { init } })
+    const client = await connect(t, url('/'), AS_ANN)
     client.send({ value: 1 })
-    await client.close()
+    client.socket.close()
+    await client.closed
     checked.open()
     await until(() => app.websock.connections.size === 0)
     t.strictSame(handled, expected)

@@ -6,12 +6,7 @@ import { z } from 'zod'
 import { UserId } from './schemas.ts'
 
 const Claims = z.object({ sub: UserId, exp: z.number() })
-
-interface Login {
-  readonly user: z.infer<typeof UserId>
-  /** Unix time in milliseconds. */
-  readonly expiresAt: number
-}
+type Claims = z.infer<typeof Claims>
 
 export interface LoginOptions {
   /** Signs the tokens. Logins survive a restart if it stays the same. */
@@ -29,10 +24,9 @@ export const login = fastifyPlugin<LoginOptions>(async (app, { secret }) => {
 })
 
 /** Returns who a token belongs to, or undefined if it is invalid or has expired. */
-export function verifyToken (app: FastifyInstance, token: string): Login | undefined {
+export function verifyToken (app: FastifyInstance, token: string): Claims | undefined {
   try {
-    const { sub, exp } = Claims.parse(app.jwt.verify(token))
-    return { user: sub, expiresAt: exp * 1000 }
+    return Claims.parse(app.jwt.verify(token))
   } catch (error) {
     app.log.debug({ err: error }, 'rejected a token')
     return undefined

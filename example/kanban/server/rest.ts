@@ -36,7 +36,7 @@ function callerOf ({ server, log, headers }: FastifyRequest) {
   if (login === undefined) {
     throw new Unauthorized()
   }
-  return createCaller(procedures, { server, log, state: { user: login.user } })
+  return createCaller(procedures, { server, log, state: { user: login.sub } })
 }
 
 /** Fastify's default handler would send the message of an unexpected error to the client. */
