@@ -24,7 +24,7 @@ const OBJECTS = [
     page: SERVER_API,
     prefix: 'ws.',
     members: [
-      ...membersOf('server/handler/context.ts', 'BaseContext', 'Context'),
+      ...membersOf('server/handler/context.ts', 'BaseContext', 'InitContext', 'Context'),
       ...membersOf('server/handler/topic-context.ts', 'TopicContext')
     ]
   },

@@ -46,13 +46,11 @@ export async function startNode (t: Teardown, deployment: Deployment): Promise<T
 
   const cookieRoute = await readRoute('guides/authentication', 'jwtVerify')
   const kicking = addKicking(app, loggedOut)
-  const zodSchema = { querystring: z.object({ user: z.string() }) }
   app.get('/ws', {
-    schema: library === 'zod' ? zodSchema : cookieRoute.schema,
     websocketHandler: {
       async init (args: unknown, ws: unknown) {
-        const result = await cookieRoute.websocketHandler.init(args, ws)
-        return result.type === 'stop' ? result : kicking.init(args, ws)
+        await cookieRoute.websocketHandler.init(args, ws)
+        return kicking.init(args, ws)
       },
       procedures: { ...tutorial.route.websocketHandler.procedures, notifications }
     }

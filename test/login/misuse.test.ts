@@ -89,13 +89,14 @@ for (const [claims, expected] of [[undefined, []], [claimsOf('ann'), [['ann', 1]
       await ws.authenticate(() => checked.opened.then(() => claims)).catch(() => {})
       return ws.ok('ann')
     }
-    const { app, handled, url } = await startLogin(t, { handler: { init } })
+    const terminated = gate()
+    const { handled, url } = await startLogin(t, { handler: { init, terminate: terminated.open } })
     const client = await connect(t, url('/'), AS_ANN)
     client.send({ value: 1 })
     client.socket.close()
     await client.closed
     checked.open()
-    await until(() => app.websock.connections.size === 0)
+    await terminated.opened
     t.strictSame(handled, expected)
   })
 }
