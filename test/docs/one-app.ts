@@ -1,6 +1,5 @@
 import type { FastifyRequest } from 'fastify'
 import { createClient } from 'redis'
-import { z } from 'zod'
 import {
   listen, type App, type LogLine, type Teardown, type TestServer
 } from '../helpers/server.ts'

@@ -44,8 +44,10 @@ const BROWSERS: Record<string, (t: Test, url: string) => Promise<Evaluate>> = {
   async 'firefox-esr' (t, url) {
     const firefox = await Firefox.start(t)
     const target = { context: (await firefox.open(url)).context }
-    return async (expression) =>
-      (await firefox.call('script.evaluate', { expression, target, awaitPromise: true })).result.value
+    return async (expression) => {
+      const params = { expression, target, awaitPromise: true }
+      return (await firefox.call('script.evaluate', params)).result.value
+    }
   }
 }
 
@@ -58,7 +60,7 @@ for (const [browser, open] of Object.entries(BROWSERS)) {
   for (const [proxy, startProxy] of Object.entries(PROXIES)) {
     const options = { skip: skipWithout(browser) || skipWithout(proxy), timeout: 200_000 }
 
-    void t.test(`${browser} behind ${proxy}`, options, async (t) => {
+    void t.test(`${browser} behind ${proxy}`, { ...options }, async (t) => {
       const server = await startLogin(t, {
         path: '/ws',
         websocketOptions: { longPolling: true },

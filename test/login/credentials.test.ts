@@ -127,7 +127,7 @@ void t.test('only the errors of a wrong credential are final', async (t) => {
     [1011, throwing({})],
     [1011, throwing({ code: 'FAST_JWT_KEY_FETCHING_ERROR' })],
     [1011, throwing({ code: 'ERR_JWKS_TIMEOUT' })],
-    [1011, throwing({ name: 'JsonWebTokenError', message: 'secret or public key must be provided' })],
+    [1011, throwing({ name: 'JsonWebTokenError', message: 'no secret or public key' })],
     [1011, () => true],
     [1011, () => ({ sub: 'ann' })],
     [1011, () => ({ sub: 'ann', exp: Date.now() })],

@@ -38,7 +38,7 @@ interface Setup {
   readonly level?: 'trace'
 }
 
-/** Serves a route that logs in with a JWT. `handled` gets the user and the value of each message. */
+/** Serves a route that logs in with a JWT. `handled` gets each message's user and value. */
 export async function startLogin (t: Teardown, setup: Setup = {}) {
   const { path = '/', handler, websocketOptions = {}, prepare, level = 'warn' } = setup
   const handled: unknown[][] = []

@@ -6,7 +6,7 @@ import { z } from 'zod'
 import { UserId } from './schemas.ts'
 
 const Claims = z.object({ sub: UserId, exp: z.number() })
-type Claims = z.infer<typeof Claims>
+type Login = z.infer<typeof Claims>
 
 export interface LoginOptions {
   /** Signs the tokens. Logins survive a restart if it stays the same. */
@@ -24,7 +24,7 @@ export const login = fastifyPlugin<LoginOptions>(async (app, { secret }) => {
 })
 
 /** Returns who a token belongs to, or undefined if it is invalid or has expired. */
-export function verifyToken (app: FastifyInstance, token: string): Claims | undefined {
+export function verifyToken (app: FastifyInstance, token: string): Login | undefined {
   try {
     return Claims.parse(app.jwt.verify(token))
   } catch (error) {

@@ -39,7 +39,7 @@ export class Applicant {
     return /^Bearer +(.+)/i.exec(authorization ?? '')?.[1]
   }
 
-  /** Puts the token where `jwtVerify` looks, but not over a bearer token: a gateway may set that. */
+  /** Puts the token where `jwtVerify` looks, but not over a bearer token, such as a gateway's. */
   exposeToken (): void {
     const token = this.#offer?.token
     if (token === undefined || this.#bearerToken !== undefined) return
