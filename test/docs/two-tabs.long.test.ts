@@ -54,8 +54,7 @@ for (const [name, recipe] of Object.entries(RECIPES)) {
   void t.test(`${name}: an old tab does not write as the next user`, { skip }, async (t) => {
     const site = await startSite(t, recipe)
     const { page: oldTab } = await openPage(t, site.http('/'))
-    await oldTab.waitForFunction('closes.length > 0')
-    t.strictSame(await oldTab.evaluate('closes'), ['4401 logged out'], 'before the login')
+    await t.rejects(oldTab.evaluate('api.notes.add("early")'), /4401, logged out/)
 
     await site.logIn(oldTab, ANN)
     await oldTab.evaluate('api.notes.add("first")')
