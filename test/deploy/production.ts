@@ -11,9 +11,9 @@ import type { LogLine, Teardown } from '../helpers/server.ts'
 
 const FIXTURES = join(__dirname, '../fixtures')
 const SLEEP_IMPORT = "import { setTimeout as sleep } from 'node:timers/promises'"
-/** These imports hide the globals of the same names. */
+/** This import hides the global of the same name. */
 const FAKE_CLOCK = `
-  import { performance, setTimeout } from './production-clock.ts'
+  import { setTimeout } from './production-clock.ts'
   const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms))`
 const ADD_ROUTES = "await require('./production-routes.ts').addRoutes(app)"
 
