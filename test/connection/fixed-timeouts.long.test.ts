@@ -57,8 +57,8 @@ void t.test('warns once when a callback or task blocks the mailbox for 5 s', asy
   await until(() => server.logs.length > 1)
   await turn()
   t.match(server.logs.sort((a, b) => String(a.route).localeCompare(String(b.route))), [
-    { level: 40, route: '/', msg: /a callback has run for 5 s.*ws\.ask.*ws\.run.*concurrent/ },
-    { level: 40, route: '/task', msg: /waited for 5 s.*maxTasks.*await ws\.ask/ }
+    { level: 40, route: '/', msg: /has run for 5 s.*slow query.*ws\.run.*concurrent.*ws\.ask/ },
+    { level: 40, route: '/task', msg: /waited for 5 s.*slow query.*maxTasks.*await ws\.ask/ }
   ])
   while (waiting.length > 0) {
     waiting.pop()?.()

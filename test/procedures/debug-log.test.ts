@@ -133,7 +133,7 @@ void t.test('the entry of a malformed call names the procedure and the mistake',
   peer.send({ $call: 'x'.repeat(5000), ref: 'long' })
   await peer.take(3)
   const entry = { msg: FAILED, statusCode: 400, durationMs: Number }
-  t.match(entriesOf('misspelled'), [{ ...entry, procedure: 'ecko', reason: /names no procedure/ }])
+  t.match(entriesOf('misspelled'), [{ ...entry, procedure: 'ecko', reason: /has no procedure/ }])
   t.match(entriesOf('as a query'), [{ ...entry, procedure: 'room', reason: /must be join/ }])
   t.equal(entriesOf('long')[0]?.procedure, `${'x'.repeat(100)}…`)
   t.notMatch(JSON.stringify(entriesOf('misspelled')), SECRET)

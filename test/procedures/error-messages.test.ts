@@ -23,10 +23,12 @@ void t.test('the log of an unsendable output states its cause once', async (t) =
 
 void t.test('the reply to an unknown path names it, truncated', async (t) => {
   const { peer } = await start(t, PROCEDURES)
+  const unknown = (path: string): string =>
+    `This route has no procedure "${path}": check the path, and that the server is up to date`
   const PATHS: Array<[unknown, string]> = [
-    ['cards.mvoe', 'message/$call names no procedure: "cards.mvoe"'],
-    ['a\nb', 'message/$call names no procedure: "a\\nb"'],
-    ['x'.repeat(5000), `message/$call names no procedure: "${'x'.repeat(100)}…"`],
+    ['cards.mvoe', unknown('cards.mvoe')],
+    ['a\nb', unknown('a\\nb')],
+    ['x'.repeat(5000), unknown(`${'x'.repeat(100)}…`)],
     [{ toString: null }, 'message/$call must name a procedure']
   ]
   for (const [$call, expected] of PATHS) {

@@ -22,6 +22,12 @@ const UNMAPPED_CODES: ReadonlySet<unknown> = new Set([
   'FST_WEBSOCK_UNSUBSCRIBED'
 ])
 
+/** The reply to FST_WEBSOCK_UNCONFIRMED, whose own message names a topic and nodes. */
+const UNCONFIRMED: ReplyProblem = {
+  ...genericProblem(503),
+  message: 'The change may not have reached every server: try again'
+}
+
 type ErrorMapper = Pick<AnyHandler, 'mapError'>
 
 /** The outcome of a failed call. */
@@ -46,7 +52,7 @@ export function describeFailure (error: unknown, handler: ErrorMapper): Failure 
     mapped = thrown
     if (thrown !== error) errors.push(thrown)
   }
-  const problem = toReplyError(mapped)
+  const problem = isUnconfirmed(mapped) ? UNCONFIRMED : toReplyError(mapped)
   return { problem, mapped, errors: problem.statusCode >= 500 ? errors : [] }
 }
 
@@ -71,6 +77,11 @@ export function applyPresenceLimit (failure: Failure, error: unknown): Failure {
 export function applyTopicLimit (failure: Failure, error: unknown): Failure {
   if (!isInvalidTopicName(error) || failure.problem.statusCode !== 500) return failure
   return { ...failure, problem: { statusCode: 400, code: error.code, message: error.message } }
+}
+
+function isUnconfirmed (error: unknown): boolean {
+  const { code, statusCode } = readFields(error)
+  return code === 'FST_WEBSOCK_UNCONFIRMED' && statusCode === UNCONFIRMED.statusCode
 }
 
 function applyMapError (error: unknown, handler: ErrorMapper): unknown {
