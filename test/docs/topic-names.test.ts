@@ -25,7 +25,7 @@ const SHARED = {
   'orders, with history': ['example/recipes/outbox.ts', 'example/recipes/postgres-orders.ts'],
   // These share only their presence.
   'online *': ['docs/guides/presence.md', 'docs/reference/procedures.md'],
-  // A logout and a ban close the same connections.
+  // A logout and a ban end the same joins.
   'login *': ['docs/guides/kicking-clients.md', 'example/recipes/kick.ts'],
   // These are alternatives, as their README says. A new name would lose the stored history.
   'room *, with history': ['example/recipes/away.ts', 'example/recipes/message-history.ts']

@@ -1,13 +1,10 @@
 import t from 'tap'
-import { connect } from '../helpers/client.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
-import {
-  createNetwork, joinRoom, openClient, sendJson, startPlugin, untilClosed
-} from './helpers.ts'
+import { apiOf, createNetwork, joinRoom, openClient, sendJson, startPlugin } from './helpers.ts'
 
-const BANNED = { code: 4403, reason: 'BANNED' }
+const BANNED = { statusCode: 403, code: 'BANNED' }
 
 async function startNodes (t: Teardown, file: string, options: object) {
   const network = createNetwork()
@@ -17,39 +14,38 @@ async function startNodes (t: Teardown, file: string, options: object) {
 
 async function startKick (t: Teardown, bans: object = new Set()) {
   const nodes = await startNodes(t, 'recipes/kick', { bans })
-  return {
-    ...nodes,
-    ban: (user: string) => sendJson(nodes.near.http(`/bans/${user}`), 'PUT'),
-    // An admitted connection has two subscriptions: its user's topic, and the lobby.
-    untilAdmitted: (count: number) => until(() => [nodes.near, nodes.far]
-      .reduce((sum, { app }) => sum + app.websock.stats().subscriptions, 0) === 2 * count)
-  }
+  return { ...nodes, ban: (user: string) => sendJson(nodes.near.http(`/bans/${user}`), 'PUT') }
 }
 
-void t.test("a ban closes the user's connections on all nodes, and no others", async (t) => {
-  const { near, far, ban, untilAdmitted } = await startKick(t)
-  const phone = await connect(t, near.url('/ws/app?user=ann'))
-  const laptop = await connect(t, far.url('/ws/app?user=ann'))
-  await connect(t, far.url('/ws/app?user=bob'))
-  await untilAdmitted(3)
+async function errorOf ({ errors }: { errors: unknown[] }): Promise<unknown> {
+  await until(() => errors.length > 0)
+  return errors[0]
+}
+
+void t.test("a ban ends the user's joins on all nodes, and no others", async (t) => {
+  const { near, far, ban } = await startKick(t)
+  const phone = await joinRoom(openClient(t, near.url('/ws/app?user=ann')))
+  const laptop = await joinRoom(openClient(t, far.url('/ws/app?user=ann')))
+  const bob = openClient(t, far.url('/ws/app?user=bob'))
+  const lobby = await joinRoom(bob)
 
   t.equal((await ban('ann')).status, 204)
-  t.strictSame([await phone.closed, await laptop.closed], [BANNED, BANNED])
-  t.equal(far.app.websock.connections.size, 1)
+  await apiOf(bob).say({ text: 'hi' })
+  t.match([await errorOf(phone), await errorOf(laptop)], [BANNED, BANNED])
+  t.strictSame([lobby.messages, laptop.messages], [[{ user: 'bob', text: 'hi' }], []])
 })
 
 void t.test('a ban stops a client that was offline at the time', async (t) => {
-  const { far, ban, untilAdmitted } = await startKick(t)
+  const { far, ban } = await startKick(t)
   const proxy = await startProxy(t, far.port)
-  const ann = openClient(t, `ws://127.0.0.1:${proxy.port}/ws/app?user=ann`)
-  await untilAdmitted(1)
+  const lobby = await joinRoom(openClient(t, `ws://127.0.0.1:${proxy.port}/ws/app?user=ann`))
   proxy.disconnect()
   await ban('ann')
   proxy.reconnect()
-  t.strictSame(await untilClosed(ann), BANNED)
+  t.match(await errorOf(lobby), BANNED)
 })
 
-void t.test('a ban closes a connection without waiting for its check', async (t) => {
+void t.test('a ban ends a join without waiting for its check', async (t) => {
   const checking = gate()
   const database = gate()
   const has = async () => {
@@ -58,56 +54,30 @@ void t.test('a ban closes a connection without waiting for its check', async (t)
     return false
   }
   const { far, ban } = await startKick(t, { has, add () {} })
-  const ann = await connect(t, far.url('/ws/app?user=ann'))
+  const joining = joinRoom(openClient(t, far.url('/ws/app?user=ann')))
   await checking.opened
   await ban('ann')
-  t.strictSame(await ann.closed, BANNED)
+  t.match(await errorOf(await joining), BANNED)
   database.open()
 })
 
-void t.test('a ban without the broker gets 503, and takes effect after the outage', async (t) => {
-  const { network, far, ban, untilAdmitted } = await startKick(t)
+void t.test("a ban without the broker gets 503, and stops only that user's writes", async (t) => {
+  const { network, far, ban } = await startKick(t)
   const ann = openClient(t, far.url('/ws/app?user=ann'))
-  await untilAdmitted(1)
+  const lobby = await joinRoom(ann)
   network.goDown()
   t.equal((await ban('ann')).status, 503)
+  await t.rejects(apiOf(ann).say({ text: 'forbidden' }), BANNED)
+  await t.resolves(apiOf(openClient(t, far.url('/ws/app?user=bob'))).say({ text: 'allowed' }))
   network.goUp()
-  t.strictSame(await untilClosed(ann), BANNED)
+  t.match(await errorOf(lobby), BANNED)
   t.equal((await ban('ann')).status, 204)
 })
 
-void t.test('a banned user cannot write by closing before the ban is handled', async (t) => {
-  const banned = new Set<string>()
-  const checking = gate()
-  const database = gate()
-  const has = async (user: string) => {
-    const isBanned = banned.has(user)
-    if (user === 'ann') {
-      checking.open()
-      await database.opened
-    }
-    return isBanned
-  }
-  const { near, ban } = await startKick(t, { has, add: (user: string) => banned.add(user) })
-  const bob = await connect(t, near.url('/ws/app?user=bob'))
-  const ann = await connect(t, near.url('/ws/app?user=ann'))
-  await checking.opened
-  await ban('ann')
-  ann.send({ text: 'forbidden' })
-  ann.close()
-  await ann.closed
-  database.open()
-  await until(() => near.app.websock.connections.size === 1)
-
-  const cid = await connect(t, near.url('/ws/app?user=cid'))
-  cid.send({ text: 'allowed' })
-  t.strictSame(await bob.nextJson(), { user: 'cid', text: 'allowed' })
-})
-
-void t.test('a connection is closed with 1011 if the ban cannot be checked', async (t) => {
+void t.test('a write fails with 500 if the ban cannot be checked', async (t) => {
   const { far } = await startKick(t, { has: () => Promise.reject(new Error('database down')) })
-  const ann = await connect(t, far.url('/ws/app?user=ann'))
-  t.equal((await ann.closed).code, 1011)
+  const ann = openClient(t, far.url('/ws/app?user=ann'))
+  await t.rejects(apiOf(ann).say({ text: 'hi' }), { code: 'INTERNAL_SERVER_ERROR' })
 })
 
 const startRooms = (t: Teardown) => startNodes(t, 'recipes/end-room', { endedRooms: new Set() })
