@@ -58,6 +58,7 @@ void t.test("lists each procedure's operations, and AsyncAPI's parser accepts th
     'receive board.leave',
     'receive board.ack',
     'send board.topics',
+    'send board.rejoin',
     'send board.ended'
   ])
   const kinds = Object.values(document.channels['board']!.messages)

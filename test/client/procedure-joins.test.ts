@@ -97,3 +97,12 @@ void t.test('calls nothing after leave', async (t) => {
   await sim.reconnect()
   t.strictSame(events, [])
 })
+
+void t.test('reports a stale join, which keeps its messages', async (t) => {
+  const { sim, ref, events } = await watch(t)
+  sim.socket.push({ $to: ref, topics: ['plain'], stale: true })
+  sim.socket.push({ $topic: 'plain', $message: 'local' })
+  sim.socket.push({ $to: '' })
+  await sim.settle()
+  t.strictSame([events, lastCall(sim).ref], [['interrupt STALE', 'local'], ref])
+})

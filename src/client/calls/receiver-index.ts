@@ -1,3 +1,4 @@
+import { ALL_JOINS } from '../../wire/join.ts'
 import type { ClientInternals, Fields, Receiver } from '../internals.ts'
 
 /** Lets a join or a stream receive the messages with these refs or `$topic` values. */
@@ -20,9 +21,10 @@ export function removeKeys (
 }
 
 /** Passes a message to the joins and streams that it may belong to, oldest first. */
-export function offerToReceivers ({ receiversByKey }: ClientInternals, message: Fields): void {
+export function offerToReceivers (client: ClientInternals, message: Fields): void {
   const key = message['$ended'] ?? message['$reply'] ?? message['$topic'] ?? message['$to']
+  const found = key === ALL_JOINS ? client.receivers : client.receiversByKey.get(key)
   // A copy, because the callbacks may join and leave. The set is in the order of the replies.
-  const receivers = [...receiversByKey.get(key) ?? []].sort((a, b) => a.order - b.order)
+  const receivers = [...found ?? []].sort((a, b) => a.order - b.order)
   for (const receiver of receivers) receiver.receive(message)
 }

@@ -45,6 +45,9 @@ export class Scope {
    */
   revoke (_reason: unknown): void {}
 
+  /** Called each second for each of its topics while its node has no broker. A join reports it. */
+  markStale (_topic: string): void {}
+
   /** Called for `endJoins`. It ends a join cleanly. */
   finish (): void {}
 

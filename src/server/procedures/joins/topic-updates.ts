@@ -6,7 +6,7 @@ import type { CallsOwner } from '../owner.ts'
 /** No message waits for this: a broadcast that needs an update sends it first. */
 const DELAY_MS = 100
 
-/** A join that has subscribed to a topic after its reply. */
+/** A join that has subscribed to a topic after its reply, or has become stale. */
 export interface UpdatedJoin {
   /** Encodes `{ $to, topics }`. Returns undefined if the join has ended. */
   encodeTopics (): OutgoingFrame | undefined
