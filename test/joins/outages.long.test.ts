@@ -52,7 +52,8 @@ void t.test('a new join fails in an outage, and an old one ends after it', { ski
   t.strictSame(await open(peer, 'b'), { $reply: 'b', error: UNAVAILABLE })
   t.strictSame(countHeld(websock), ONE_ROOM)
   await goUp()
-  t.strictSame(await peer.next(), { $ended: 'a', error: UNAVAILABLE })
+  const inAnyOrder = (await peer.take(2)).sort((frame) => '$to' in frame ? -1 : 1)
+  t.strictSame(inAnyOrder, [{ $to: '' }, { $ended: 'a', error: UNAVAILABLE }])
   const [first, second] = [await open(peer, 'a'), await open(peer, 'b')]
   for (const text of 'ab') await websock.broadcast(lines(text), { text })
   const messages = await peer.take(2)
@@ -82,6 +83,7 @@ void t.test('a join that awaits call.subscribe fails with 503', { skip }, async 
   t.strictSame(await peer.next(), { $reply: 1, error: UNAVAILABLE })
   t.strictSame(countHeld(websock), [0, 0, 0])
   await goUp()
+  t.strictSame(await peer.next(), { $to: '' })
   t.equal(brief(await peer.enter('watch', 2, 'prices')), '2 ok')
   t.strictSame(logs.filter(({ msg }) => msg === 'a websocket callback failed'), [])
 })
