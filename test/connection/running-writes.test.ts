@@ -165,6 +165,38 @@ test('a message whose guard outlasts an expiry is not handled', async (t, clock)
   t.strictSame(events, ['terminate normal'])
 })
 
+test('a query that a drain has aborted sends no result after an expiry', async (t, clock) => {
+  const { app, send, expire, frames, events } = await start(t, clock)
+  await send({ $call: 'payBeside', ref: 1, input: 5_000 })
+  void app.websock.drain({ timeoutMs: 20_000 })
+  await clock.advance(3_500)
+  await send({ $call: 'search', ref: 2 })
+  await clock.advance(700)
+  await expire()
+  await clock.runUntil(() => events.includes('terminate normal'))
+  t.strictSame([frames(), events], [[PAID, EXPIRED], ['searched', 'paid', 'terminate normal']])
+})
+
+const REFUSALS: Record<string, (ws: any) => unknown> = {
+  rejects: (ws) => ws.push('secret'),
+  throws: () => { throw Object.assign(new Error('secret'), { statusCode: 409 }) }
+}
+
+for (const [name, refuse] of Object.entries(REFUSALS)) {
+  test(`a guard that ${name} after an expiry sends no reply`, async (t, clock) => {
+    let checks = 0
+    const handler = {
+      guard: (_message: unknown, _state: unknown, ws: any): any =>
+        checks++ === 0 ? undefined : pause(500).then(() => refuse(ws))
+    }
+    const { send, expire, frames, events } = await start(t, clock, { handler })
+    await send({ $call: 'payBeside', ref: 1, input: 2_000 }, { $call: 'pay', ref: 2, input: 1 })
+    await expire()
+    await clock.runUntil(() => events.includes('terminate normal'))
+    t.strictSame(frames(), [PAID, EXPIRED])
+  })
+}
+
 // ── a stall in a drain
 
 for (const path of ['/', `/?${ON_OPEN_TOKEN}`]) {
