@@ -197,6 +197,29 @@ for (const [name, refuse] of Object.entries(REFUSALS)) {
   })
 }
 
+test('a client that has left starts no waiting mutation after an expiry', async (t, clock) => {
+  const options = { maxConcurrentCalls: 1 }
+  const { ws, client, send, events, countUnhandled } = await start(t, clock, { options })
+  ws.closeAt(Date.now() + 1_500, 3000, 'expired')
+  await send(...[1, 2, 3, 4].map((ref) => ({ $call: 'payBeside', ref, input: 1_000 })))
+  client.reset()
+  await clock.runUntil(() => events.includes('terminate remote'))
+  t.strictSame([events, await countUnhandled()], [['paid', 'paid', 'terminate remote'], 2])
+})
+
+test('a client that has sent a FIN receives nothing after an expiry', async (t, clock) => {
+  const { ws, client, send, frames } = await start(t, clock)
+  ws.closeAt(Date.now() + 1_000, 3000, 'expired')
+  await send(3_000)
+  client.socket.end()
+  await turns()
+  t.equal(ws.send('allowed'), true)
+  await clock.advance(1_000)
+  t.equal(ws.send('secret'), false)
+  await turns()
+  t.strictSame(frames(), ['text "allowed"', EXPIRED])
+})
+
 // ── a stall in a drain
 
 for (const path of ['/', `/?${ON_OPEN_TOKEN}`]) {
@@ -303,7 +326,7 @@ async function start (t: Test, clock: FrozenClock, { path = '/', options, handle
       },
       ...handler
     }
-  }, { websock: options })
+  }, { websock: options, level: 'info' })
   const client = await connectManually(t, app, {}, path)
   const send = (...messages: unknown[]) =>
     client.send(...messages.map((message) => text(JSON.stringify(message))))
@@ -313,6 +336,11 @@ async function start (t: Test, clock: FrozenClock, { path = '/', options, handle
   }
   // The heartbeat's pings are left out.
   const frames = () => wire(client).filter((frame) => !frame.startsWith('ping'))
-  const warnings = () => logs.map(({ err, msg }) => err?.code ?? msg)
-  return { app, ws, client, send, expire, frames, events, warnings }
+  const warnings = () =>
+    logs.filter(({ level }) => level >= 40).map(({ err, msg }) => err?.code ?? msg)
+  async function countUnhandled (): Promise<unknown> {
+    await turns()
+    return logs.find(({ msg }) => msg === 'websocket closed')?.['messagesUnhandled']
+  }
+  return { app, ws, client, send, expire, frames, events, warnings, countUnhandled }
 }
