@@ -135,7 +135,6 @@ export const CAUSES: Readonly<Record<string, Cause>> = {
     reason: 'timeout',
     queue: 'dropped',
     endsInput: true,
-    needsOpen: true,
     options: (ms) => ({ heartbeatIntervalMs: ms - STEP_MS / 2, heartbeatTimeoutMs: 200 }),
     fire: awaitTimeout
   },

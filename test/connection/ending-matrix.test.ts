@@ -92,9 +92,10 @@ function combine (first: Cause, second: Cause): Cause {
     return { ...first, code, queue: 'dropped', replies: undefined }
   }
   if (first.replies !== true) return first
-  // The close frame still waits for the reply. Subscriptions, infos and the heartbeat have ended.
+  // The close frame still waits for the reply. Subscriptions and infos have ended.
   if (second.isPlan === true || second.needsOpen === true) return first
-  const endsSocket = second.endsInput === true && second.needsInput === true && !second.replies
+  const isByClient = second.needsInput === true || second.reason === 'timeout'
+  const endsSocket = second.endsInput === true && isByClient && !second.replies
   return { ...first, replies: undefined, code: endsSocket ? second.code : first.code }
 }
 

@@ -37,7 +37,8 @@ for (const [kind, [write, reply]] of Object.entries(WRITES)) {
   })
 
   test(`an expiry waits a minute for ${kind} that hangs`, async (t, clock) => {
-    const { send, expire, frames, warnings } = await start(t, clock)
+    const options = { heartbeatIntervalMs: 0 }
+    const { send, expire, frames, warnings } = await start(t, clock, { options })
     await send(write(1_000_000))
     await expire()
     t.equal(await clock.runUntil(() => frames().length > 0), 60_000)
@@ -218,6 +219,15 @@ test('a client that has sent a FIN receives nothing after an expiry', async (t, 
   t.equal(ws.send('secret'), false)
   await turns()
   t.strictSame(frames(), ['text "allowed"', EXPIRED])
+})
+
+test('a dead client frees its slot while an expiry waits for its write', async (t, clock) => {
+  const options = { maxConnectionsPerKey: 1 }
+  const { app, client, send, expire } = await start(t, clock, { options })
+  await send(50_000)
+  await expire()
+  await connectManually(t, app)
+  t.ok(await clock.runUntil(() => client.isDestroyed) <= 7_000)
 })
 
 // ── a stall in a drain

@@ -1,5 +1,5 @@
 import type { Connection } from '../connection/connection.ts'
-import { canProbe, probe } from '../connection/heartbeat.ts'
+import { canProbe, isWatched, probe } from '../connection/heartbeat.ts'
 
 /** The most connections that one round pings for each limit. */
 const MAX_PINGED = 100
@@ -34,8 +34,8 @@ export class SlotProber {
     this.#reachedLimits.clear()
     const all = silent.get(undefined)
     for (const connection of this.#connections()) {
-      const { ending, liveness, options: { key } } = connection
-      if (ending || liveness.isProbed || !canProbe(connection)) continue
+      const { liveness, options: { key } } = connection
+      if (!isWatched(connection) || liveness.isProbed || !canProbe(connection)) continue
       const group = key === undefined ? undefined : silent.get(key)
       if (all !== undefined) insert(all, connection)
       if (group !== undefined) insert(group, connection)
