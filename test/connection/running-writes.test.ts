@@ -230,6 +230,20 @@ test('a dead client frees its slot while an expiry waits for its write', async (
   t.ok(await clock.runUntil(() => client.isDestroyed) <= 7_000)
 })
 
+for (const exit of ['a reset', 'a FIN']) {
+  test(`an expiry counts the messages that it cannot hand back after ${exit}`, async (t, clock) => {
+    const { client, send, expire, events, countUnhandled } =
+      await start(t, clock, { path: `/?${TOKEN}` })
+    await send(1_000, 1)
+    await expire()
+    await send(1)
+    if (exit === 'a FIN') client.socket.end()
+    else client.reset()
+    await clock.runUntil(() => events.includes('terminate normal'))
+    t.equal(await countUnhandled(), 2)
+  })
+}
+
 // ── a stall in a drain
 
 for (const path of ['/', `/?${ON_OPEN_TOKEN}`]) {
