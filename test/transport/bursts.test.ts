@@ -1,7 +1,7 @@
 // A message without room is queued, whoever sends it, within limits that all connections share.
 import type { Test } from 'tap'
-import { createProcedure, typed, type WebsockOptions } from '../../src/index.ts'
-import { connectManually, type ManualClient } from '../helpers/manual-link.ts'
+import { createProcedure, topic, typed, type WebsockOptions } from '../../src/index.ts'
+import { connectManually, startManual, type ManualClient } from '../helpers/manual-link.ts'
 import { text } from '../helpers/raw.ts'
 import { startUntyped } from '../helpers/server.ts'
 import { gate, turns } from '../helpers/until.ts'
@@ -215,6 +215,27 @@ test('closed connections count towards the reserve, and give way too', async (t)
   await sendEach(4, VIDEO, (message) => member.ws.send(message))
   t.strictSame(await readNumbers(member), upTo(4))
   t.equal(greedy.filter(({ client }) => client.isDestroyed).length, 3)
+})
+
+test('a callback that fails after ws.append returns its burst to the reserve', async (t) => {
+  const loaded = gate()
+  const history = topic('history', { keep: { messages: 1, ms: 60_000 } })
+  const { app, client } = await startManual(t, SMALL_LIMITS, {
+    async handleIn (_message, _state, ws) {
+      ws.subscribe('room')
+      await ws.append(history, {}, { id: 1 })
+      await loaded.opened
+      throw new Error('no snapshot')
+    }
+  })
+  await client.send(text('load'))
+  for (let count = 0; count < 3; count++) app.websock.broadcast('room', PHOTO)
+  t.not(app.websock.stats().reserveBytes.bursts, 0)
+  loaded.open()
+  await turns()
+  client.reset()
+  await turns()
+  t.equal(app.websock.stats().reserveBytes.bursts, 0)
 })
 
 const SNAPSHOTS = [['a join', 'joined', undefined], ['a callback', 'loading', '"load"']] as const
