@@ -18,7 +18,7 @@ async function startDevice (t: Test, options: WebsocketOptions = {}) {
   const handled: number[] = []
   const reasons: TerminateReason[] = []
   let socket!: Socket
-  let ws!: { send (message: string): boolean }
+  let ws!: { send (message: string): boolean, ref: { replace (): Promise<boolean> } }
   const server = await startRoute(t, {
     init ({ request }, context) {
       socket = request.raw.socket
@@ -87,6 +87,17 @@ void t.test('a FIN does not overtake the messages that were read ahead', async (
   const { handled, reasons } = await finish()
   t.equal(handled, 5000)
   t.strictSame(reasons, [{ type: 'remote', code: 1006, reason: '' }])
+})
+
+void t.test('ref.replace gives false if it drops messages that were read ahead', async (t) => {
+  const { raw, socket, ws, upload, finish } = await startDevice(t)
+  await upload(5000, 150, Buffer.alloc(0))
+  const written = socket.bytesWritten
+  const replaced = ws.ref.replace()
+  await until(() => socket.bytesWritten > written)
+  raw.socket.end(closeFrame(1008))
+  const { handled, summary } = await finish()
+  t.strictSame([await replaced, summary.messagesUnhandled], [false, 5000 - handled])
 })
 
 void t.test('reading ahead stops at maxMailboxBytes, and loses nothing', async (t) => {

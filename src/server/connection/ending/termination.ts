@@ -135,7 +135,7 @@ export class Termination implements ShutdownOwner, Work {
     const { receipts, transport } = this.#connection
     // A shutdown that finishes the messages goes on, or those that are unread would be lost.
     if (this.finishing?.awaitsCloseFrame === true) return this.shutdown.replacePlan(cause)
-    if (transport.awaitsTurn) this.backlog.isCutShort = true
+    if (transport.awaitsTurn || transport.hasReadAhead) this.backlog.isCutShort = true
     receipts?.endAfterQueue()
     // Send the close frame first: `peerEnded` may call `terminate`, which ends writing.
     transport.close(cause.frame.code, cause.frame.reason)
