@@ -37,7 +37,8 @@ for (const [kind, [write, reply]] of Object.entries(WRITES)) {
   })
 
   test(`an expiry waits a minute for ${kind} that hangs`, async (t, clock) => {
-    const { send, expire, frames, warnings } = await start(t, clock)
+    const options = { heartbeatIntervalMs: 0 }
+    const { send, expire, frames, warnings } = await start(t, clock, { options })
     await send(write(1_000_000))
     await expire()
     t.equal(await clock.runUntil(() => frames().length > 0), 60_000)
@@ -165,6 +166,84 @@ test('a message whose guard outlasts an expiry is not handled', async (t, clock)
   t.strictSame(events, ['terminate normal'])
 })
 
+test('a query that a drain has aborted sends no result after an expiry', async (t, clock) => {
+  const { app, send, expire, frames, events } = await start(t, clock)
+  await send({ $call: 'payBeside', ref: 1, input: 5_000 })
+  void app.websock.drain({ timeoutMs: 20_000 })
+  await clock.advance(3_500)
+  await send({ $call: 'search', ref: 2 })
+  await clock.advance(700)
+  await expire()
+  await clock.runUntil(() => events.includes('terminate normal'))
+  t.strictSame([frames(), events], [[PAID, EXPIRED], ['searched', 'paid', 'terminate normal']])
+})
+
+const REFUSALS: Record<string, (ws: any) => unknown> = {
+  rejects: (ws) => ws.push('secret'),
+  throws: () => { throw Object.assign(new Error('secret'), { statusCode: 409 }) }
+}
+
+for (const [name, refuse] of Object.entries(REFUSALS)) {
+  test(`a guard that ${name} after an expiry sends no reply`, async (t, clock) => {
+    let checks = 0
+    const handler = {
+      guard: (_message: unknown, _state: unknown, ws: any): any =>
+        checks++ === 0 ? undefined : pause(500).then(() => refuse(ws))
+    }
+    const { send, expire, frames, events } = await start(t, clock, { handler })
+    await send({ $call: 'payBeside', ref: 1, input: 2_000 }, { $call: 'pay', ref: 2, input: 1 })
+    await expire()
+    await clock.runUntil(() => events.includes('terminate normal'))
+    t.strictSame(frames(), [PAID, EXPIRED])
+  })
+}
+
+test('a client that has left starts no waiting mutation after an expiry', async (t, clock) => {
+  const options = { maxConcurrentCalls: 1 }
+  const { ws, client, send, events, countUnhandled } = await start(t, clock, { options })
+  ws.closeAt(Date.now() + 1_500, 3000, 'expired')
+  await send(...[1, 2, 3, 4].map((ref) => ({ $call: 'payBeside', ref, input: 1_000 })))
+  client.reset()
+  await clock.runUntil(() => events.includes('terminate remote'))
+  t.strictSame([events, await countUnhandled()], [['paid', 'paid', 'terminate remote'], 2])
+})
+
+test('a client that has sent a FIN receives nothing after an expiry', async (t, clock) => {
+  const { ws, client, send, frames } = await start(t, clock)
+  ws.closeAt(Date.now() + 1_000, 3000, 'expired')
+  await send(3_000)
+  client.socket.end()
+  await turns()
+  t.equal(ws.send('allowed'), true)
+  await clock.advance(1_000)
+  t.equal(ws.send('secret'), false)
+  await turns()
+  t.strictSame(frames(), ['text "allowed"', EXPIRED])
+})
+
+test('a dead client frees its slot while an expiry waits for its write', async (t, clock) => {
+  const options = { maxConnectionsPerKey: 1 }
+  const { app, client, send, expire } = await start(t, clock, { options })
+  await send(50_000)
+  await expire()
+  await connectManually(t, app)
+  t.ok(await clock.runUntil(() => client.isDestroyed) <= 7_000)
+})
+
+for (const exit of ['a reset', 'a FIN']) {
+  test(`an expiry counts the messages that it cannot hand back after ${exit}`, async (t, clock) => {
+    const { client, send, expire, events, countUnhandled } =
+      await start(t, clock, { path: `/?${TOKEN}` })
+    await send(1_000, 1)
+    await expire()
+    await send(1)
+    if (exit === 'a FIN') client.socket.end()
+    else client.reset()
+    await clock.runUntil(() => events.includes('terminate normal'))
+    t.equal(await countUnhandled(), 2)
+  })
+}
+
 // ── a stall in a drain
 
 for (const path of ['/', `/?${ON_OPEN_TOKEN}`]) {
@@ -271,7 +350,7 @@ async function start (t: Test, clock: FrozenClock, { path = '/', options, handle
       },
       ...handler
     }
-  }, { websock: options })
+  }, { websock: options, level: 'info' })
   const client = await connectManually(t, app, {}, path)
   const send = (...messages: unknown[]) =>
     client.send(...messages.map((message) => text(JSON.stringify(message))))
@@ -281,6 +360,11 @@ async function start (t: Test, clock: FrozenClock, { path = '/', options, handle
   }
   // The heartbeat's pings are left out.
   const frames = () => wire(client).filter((frame) => !frame.startsWith('ping'))
-  const warnings = () => logs.map(({ err, msg }) => err?.code ?? msg)
-  return { app, ws, client, send, expire, frames, events, warnings }
+  const warnings = () =>
+    logs.filter(({ level }) => level >= 40).map(({ err, msg }) => err?.code ?? msg)
+  async function countUnhandled (): Promise<unknown> {
+    await turns()
+    return logs.find(({ msg }) => msg === 'websocket closed')?.['messagesUnhandled']
+  }
+  return { app, ws, client, send, expire, frames, events, warnings, countUnhandled }
 }
