@@ -180,3 +180,59 @@ for (const nodeCount of [1, 2]) {
     t.strictSame(loaded, [0, 19, 19, 19])
   })
 }
+
+for (const nodeCount of [1, 2]) {
+  test(`no retry overtakes a stalled backlog (${nodeCount})`, async (t, clock) => {
+    const store = { address: '', count: 0 }
+    const loaded: number[] = []
+    const durationsMs = [50_000, 1_000]
+    const network = new MemoryNetwork()
+    const startNode = () => startRoute(t, {
+      async init (_args, ws) {
+        const previous = store.address
+        store.address = ws.id
+        if (previous !== '') await ws.server.websock.ref(previous).replace()
+        loaded.push(store.count)
+        return ws.ok(store.count)
+      },
+      async handleIn (_message, count, ws) {
+        await work(durationsMs.shift()!)
+        return ws.ok(count + 1)
+      },
+      terminate (_reason, count) { store.count = count }
+    }, {}, { websock: { engine: network.createEngine() } })
+    const nodes = nodeCount === 1 ? [await startNode()] : [await startNode(), await startNode()]
+    await clock.runUntil(() => nodes.every(({ app }) => app.websock.ready()))
+    const first = await connectManually(t, nodes[0]!.app)
+    await first.send(text('stalls'), text('follows'))
+
+    const closeCodes = []
+    for (let attempt = 1; attempt <= 5; attempt++) {
+      const client = await connectManually(t, nodes[attempt % nodeCount]!.app)
+      await clock.advance(11_000)
+      closeCodes.push(client.closeCode)
+    }
+    t.strictSame(closeCodes, [1011, 1011, 1011, 1011, undefined])
+    t.strictSame(loaded, [0, 2, 2, 2, 2, 2])
+  })
+
+  test(`two inits that replace each other give up (${nodeCount})`, async (t, clock) => {
+    const network = new MemoryNetwork()
+    const addresses: string[] = []
+    const results: boolean[] = []
+    const startNode = () => startRoute(t, {
+      async init (_args, ws) {
+        addresses.push(ws.id)
+        await work(1_000)
+        const other = addresses.find((address) => address !== ws.id)!
+        results.push(await ws.server.websock.ref(other).replace())
+      }
+    }, {}, { websock: { engine: network.createEngine() } })
+    const nodes = nodeCount === 1 ? [await startNode()] : [await startNode(), await startNode()]
+    await clock.runUntil(() => nodes.every(({ app }) => app.websock.ready()))
+    await connectManually(t, nodes[0]!.app)
+    await connectManually(t, nodes.at(-1)!.app)
+    await clock.runUntil(() => results.length === 2)
+    t.equal(results[0], false)
+  })
+}

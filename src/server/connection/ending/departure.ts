@@ -5,6 +5,7 @@ import type { ConnectionOptions } from '../ports.ts'
 
 export type DepartureOwner = ConnectionCore & ObservedConnection & {
   readonly options: ConnectionOptions
+  readonly hasState: boolean
   releaseRevoker (): void
 }
 
@@ -38,8 +39,8 @@ export class Departure {
         else this.#resolveOutcome = resolve
       }),
       settled: new Promise((resolve) => {
-        if (this.#isSettled) resolve()
-        else this.#resolveSettled = resolve
+        this.#resolveSettled = () => resolve({ isInInit: !this.#connection.hasState })
+        if (this.#isSettled) this.#resolveSettled()
       })
     }
     return this.#closing
