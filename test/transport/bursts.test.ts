@@ -126,15 +126,27 @@ for (const options of [{ slowPeer: 'drop' }, { slowPeer: 'wait', infoOverflow: '
 }
 
 for (const [ms, isAccepted] of [[14_999, true], [15_000, false]] as const) {
-  test(`a burst ${isAccepted ? 'grows' : 'does not grow'} after ${ms} ms`, async (t, clock) => {
+  test(`a burst ${isAccepted ? 'grows' : 'hardly grows'} after ${ms} ms`, async (t, clock) => {
     const { enter } = await startRoom(t, SMALL_LIMITS)
     const { client, ws } = await enter()
     await sendEach(5, PHOTO, (message) => ws.send(message))
     await client.read(1)
     await clock.advance(ms)
-    t.equal(ws.send('more'), isAccepted)
+    t.strictSame([ws.send(PHOTO), ws.send('more')], [true, isAccepted])
   })
 }
+
+test('small messages have room while a large one takes longer than 15 s', async (t, clock) => {
+  const { enter } = await startRoom(t, SMALL_LIMITS)
+  const member = await enter()
+  await sendEach(2, VIDEO, (message) => member.call.send(message))
+  for (let tick = 2; tick < 12; tick++) {
+    await member.client.read(1)
+    await clock.advance(5_000)
+    t.equal(member.ws.send(`#${tick} tick`), true)
+  }
+  t.strictSame(await readNumbers(member), upTo(12))
+})
 
 test('small messages have room behind a burst that takes longer than 15 s', async (t, clock) => {
   const { enter } = await startRoom(t, SMALL_LIMITS)
