@@ -161,7 +161,9 @@ export async function expectOutageSurvived (t: Test, outage: Outage): Promise<vo
 async function startNode (t: Test, { procedures }: Restaurant, engine: Engine): Promise<App> {
   const { app } = await startServer(t, (app) => {
     const init = ({ query }: any, ws: any): unknown => ws.ok({ user: query.user })
-    addUntyped(app, { '/': { websocketHandler: { init, procedures } } })
+    addUntyped(app, {
+      '/': { schema: { websocket: {} }, websocketHandler: { init, procedures } }
+    })
   }, { websock: { engine } })
   return app
 }
