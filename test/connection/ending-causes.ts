@@ -13,10 +13,10 @@ export interface Cause {
   /** The type of the reason that `terminate` gets. */
   readonly reason: string
   /** The code of the close frame that the client receives, if there is one. */
-  readonly code?: number
+  readonly code?: number | undefined
   readonly queue: 'handled' | 'dropped'
   /** Whether the client still receives the result of a running write. */
-  readonly replies?: true
+  readonly replies?: true | undefined
   /** A later cause replaces it. */
   readonly isPlan?: true
   /** It decides the ending inside the call that causes it. */

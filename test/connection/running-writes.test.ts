@@ -313,7 +313,8 @@ interface Spec {
 }
 
 /** Connects a client. A payment or an info takes as many milliseconds as its input says. */
-async function start (t: Test, clock: FrozenClock, { path = '/', options, handler }: Spec = {}) {
+async function start (t: Test, clock: FrozenClock, spec: Spec = {}) {
+  const { path = '/', options = {}, handler } = spec
   let ws: any
   const events: string[] = []
   const offsetMs = Date.now() - performance.now()

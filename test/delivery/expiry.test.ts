@@ -2,6 +2,17 @@
 import t from 'tap'
 import { gate, until } from '../helpers/until.ts'
 import { range, settle, start } from './sender.ts'
+import type { Context } from './site.ts'
+
+/** Lets the time of `ws.closeAt` come. `Date` stands still meanwhile, so it is never a past one. */
+async function expire (ws: Context): Promise<void> {
+  const { now } = Date
+  const time = now()
+  Date.now = () => time
+  ws.closeAt(time + 1, 3000, 'expired')
+  Date.now = now
+  await until(() => ws.signal.aborted)
+}
 
 void t.test('a running call gets its result, and the rest follows in order', async (t) => {
   const paid = gate()
@@ -9,9 +20,7 @@ void t.test('a running call gets its result, and the rest follows in order', asy
   const payment = settle(sender.api.save({ n: 1 }))
   sender.send(2)
   await site.untilReceived(2)
-  const [ws] = site.connections
-  ws!.closeAt(Date.now() + 50, 3000, 'expired')
-  await until(() => ws!.signal.aborted)
+  await expire(site.connections[0]!)
   sender.send(3)
   const later = settle(sender.api.save({ n: 4 }))
   paid.open()
@@ -23,16 +32,28 @@ void t.test('a running call gets its result, and the rest follows in order', asy
   t.equal(await site.countUnhandled(), 0)
 })
 
+void t.test('a message whose guard is running is handled on the next connection', async (t) => {
+  const checked = gate()
+  const { site, sender } = await start(t, { handler: { guard: () => checked.opened } })
+  const payment = settle(sender.api.save({ n: 1 }))
+  sender.send(2)
+  await site.untilReceived(2)
+  await expire(site.connections[0]!)
+  checked.open()
+
+  t.equal(await payment, 1)
+  t.strictSame(await sender.finish(), {
+    runs: [[], [1, 2]], dropped: [], lost: [], ends: ['3000 expired']
+  })
+  t.equal(await site.countUnhandled(), 0)
+})
+
 void t.test('expiries under steady traffic lose and double nothing', async (t) => {
   const jobs = range(1, 200)
   const write = () => new Promise((resolve) => { setImmediate(resolve) })
   const { site, sender } = await start(t, {
     // Each connection expires during one of its writes.
-    script: Object.fromEntries(jobs.map((n) => [n, async (ws) => {
-      if (n % 20 !== 0) return await write()
-      ws.closeAt(Date.now() + 50, 3000, 'expired')
-      await until(() => ws.signal.aborted)
-    }]))
+    script: Object.fromEntries(jobs.map((n) => [n, n % 20 === 0 ? expire : write]))
   })
   const results = []
   for (const n of jobs) {

@@ -324,12 +324,12 @@ void t.test('an info that precedes a kick is sent while messages wait', async (t
 })
 
 for (const [terminateTimeoutMs, isComplete] of [[5000, true], [WORK_MS * 10, false]] as const) {
-  void t.test(`ref.replace waits for a burst for up to ${terminateTimeoutMs} ms`, async (t) => {
+  void t.test(`with 'drop', ref.replace reads a burst for ${terminateTimeoutMs} ms`, async (t) => {
     let ref: any
     const { client, work } = await start(t, (work) => ({
       ...echo(work),
       init (_args, ws) { ref = ws.ref }
-    }), { terminateTimeoutMs })
+    }), { terminateTimeoutMs, shutdownMessages: 'drop' })
     client.write(Buffer.concat([...BURST, ...BURST, ...BURST, ...BURST]))
     t.equal(await ref.replace(), isComplete)
     t.equal(work.done.length === 4 * COUNT, isComplete)

@@ -89,7 +89,7 @@ void t.test('a FIN does not overtake the messages that were read ahead', async (
   t.strictSame(reasons, [{ type: 'remote', code: 1006, reason: '' }])
 })
 
-void t.test('ref.replace gives false if it drops messages that were read ahead', async (t) => {
+void t.test('ref.replace handles the messages that were read ahead', async (t) => {
   const { raw, socket, ws, upload, finish } = await startDevice(t)
   await upload(5000, 150, Buffer.alloc(0))
   const written = socket.bytesWritten
@@ -97,7 +97,8 @@ void t.test('ref.replace gives false if it drops messages that were read ahead',
   await until(() => socket.bytesWritten > written)
   raw.socket.end(closeFrame(1008))
   const { handled, summary } = await finish()
-  t.strictSame([await replaced, summary.messagesUnhandled], [false, 5000 - handled])
+  t.strictSame([await replaced, handled, summary.messagesUnhandled], [true, 5000, undefined])
+  t.hasStrict(summary, { type: 'remote', code: 1008, reason: 'replaced' })
 })
 
 void t.test('reading ahead stops at maxMailboxBytes, and loses nothing', async (t) => {

@@ -142,7 +142,10 @@ export class AppClose {
     const { reason, frame } = stopped
     if (reason.type === 'normal') {
       const canFinishMessages = limits.shutdownMessages === 'finish' && !mailbox.closed
-      if (callback === 'handleDrain' && canFinishMessages) return termination.shutdown.stop(frame)
+      // `handleDrain` may have overtaken messages, so its stop must not drop them.
+      if (callback === 'handleDrain' && canFinishMessages) {
+        return termination.shutdown.replacePlan(stopped)
+      }
       // A task may post that it has ended.
       const mayEndTask = callback === undefined || callback === 'handleInfo'
       if (mayEndTask && this.#yieldsToShutdown(frame.code)) return termination.shutdown.closeNow()

@@ -1,3 +1,4 @@
+import type { CloseFrame } from '../../handler/result.ts'
 import type { Log } from '../../log.ts'
 import { QUEUED_OVERHEAD_BYTES } from '../../transport/backlog.ts'
 import type { Calls, Rejects } from '../calls.ts'
@@ -100,7 +101,12 @@ export class Backlog implements CountedBacklog {
     return unhandled
   }
 
-  /** Counts the loss of a message that has left the mailbox, unless `cut` has. */
+  /** Returns the message that has left the mailbox to a client with receipts, if possible. */
+  handBackHeld (close: CloseFrame): void {
+    this.#isHeldCounted = this.#connection.receipts?.takeBackLatest(close) === true
+  }
+
+  /** Counts the loss of a message that has left the mailbox, unless it is accounted for. */
   countHeld (): void { if (!this.#isHeldCounted) this.#connection.messagesUnhandled++ }
 
   /** Call it before a shutdown, or an interrupted `init`, drops the messages. */

@@ -79,18 +79,12 @@ export class Shutdown implements Work {
   }
 
   /**
-   * Applies a stop of `handleDrain`. It sends the close frame, but finishes the messages, which
-   * `handleDrain` may have overtaken.
+   * Ends with another cause, such as a stop of `handleDrain`. It sends the close frame early, but
+   * still finishes the messages. A close frame that has been sent stays.
    */
-  stop (frame: CloseFrame): void {
-    const plan = endings.app(frame)
-    // The drain calls `handleDrain` before it reaches the batch of this connection.
-    if (this.#connection.phase === 'open') this.#beginDraining(plan, undefined)
-    this.replacePlan(plan)
-  }
-
-  /** Ends with another cause, but still finishes the messages. A close frame that is sent stays. */
-  replacePlan ({ reason, frame }: Ending): void {
+  replacePlan (cause: Ending): void {
+    const { reason, frame } = cause
+    if (this.#connection.phase === 'open') this.#beginDraining(cause, undefined)
     const { closeFrame, transport } = this.#connection
     this.plan = { reason, frame: transport.queue.open ? frame : closeFrame }
     this.finishing?.closeEarly()

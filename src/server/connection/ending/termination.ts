@@ -132,10 +132,13 @@ export class Termination implements ShutdownOwner, Work {
   }
 
   #replaceNow (cause: Ending): void {
-    const { receipts, transport } = this.#connection
-    // A shutdown that finishes the messages goes on, or those that are unread would be lost.
-    if (this.finishing?.awaitsCloseFrame === true) return this.shutdown.replacePlan(cause)
-    if (transport.awaitsTurn || transport.hasReadAhead) this.backlog.isCutShort = true
+    const { limits, receipts, transport } = this.#connection
+    const hasUnread = transport.awaitsTurn || transport.hasReadAhead
+    // Only a shutdown reads on behind its close frame. Receipts hand back what is unread instead.
+    const mustReadOn = this.finishing?.awaitsCloseFrame ??
+      (hasUnread && receipts === undefined && limits.shutdownMessages === 'finish')
+    if (mustReadOn) return this.shutdown.replacePlan(cause)
+    if (hasUnread) this.backlog.isCutShort = true
     receipts?.endAfterQueue()
     // Send the close frame first: `peerEnded` may call `terminate`, which ends writing.
     transport.close(cause.frame.code, cause.frame.reason)
@@ -184,7 +187,9 @@ export class Termination implements ShutdownOwner, Work {
   /** Like `end`, but the close frame waits until the running writes have been answered. */
   endAfterWrites (cause: Ending): void {
     if (this.#awaitsReplies) return
-    const { receipts, runsWrite, transport } = this.#connection
+    const { holdsMessage, receipts, runsWrite, transport } = this.#connection
+    // A message that is still in its guard has done nothing, and can run on the next connection.
+    if (!this.hasCause && holdsMessage) this.backlog.handBackHeld(cause.frame)
     if (this.hasCause || !runsWrite || !transport.queue.open) return this.end(cause)
     this.#ending = cause
     this.#awaitsReplies = true
