@@ -114,3 +114,20 @@ test('cancelling calls that fit a rate limit does not exceed it', async (t, cloc
 
   t.strictSame(sender.ends, [])
 })
+
+test('a cancellation does not wait for bytes that compression has saved', async (t) => {
+  const save = gate()
+  const { site, sender } = await start(t, {
+    script: { 6: () => save.opened },
+    options: { compress: true, rateLimit: { bytes: 100_000, intervalMs: 15_000 } }
+  })
+  t.teardown(save.open)
+  for (const n of range(1, 5)) await sender.api.save({ n, text: 'x'.repeat(90_000) })
+  const page = new AbortController()
+  const call = sender.api.save({ n: 6 }, { signal: page.signal })
+  page.abort()
+  await t.rejects(call, { name: 'AbortError' })
+
+  t.strictSame(sender.send(7), ['sent'])
+  await site.untilReceived(8)
+})
