@@ -193,6 +193,27 @@ void t.test('a hook can leave a token to ws.authenticate, and opens no other rou
   t.strictSame(logs, [])
 })
 
+void t.test('a hook leaves an expired cookie to ws.authenticate too', async (t) => {
+  const { handled, http, open, sign } = await startLogin(t, {
+    prepare (app) {
+      app.addHook('onRequest', async (request) => {
+        if (request.websockToken === undefined) await request.jwtVerify()
+      })
+    }
+  })
+  const headers = { origin: http(''), cookie: `token=${sign('ann', -1)}` }
+  const { ends } = open({
+    ...ann(({ refresh }) => {
+      if (refresh) headers.cookie = `token=${sign('ann')}`
+      return ''
+    }),
+    WebSocket: withHeaders(headers)
+  })
+  await until(() => handled.length > 0)
+  // A browser would not see the status of a 401, and so would never refresh its cookie.
+  t.strictSame(ends, ['4401 login rejected'])
+})
+
 void t.test('explains the 401 of a hook that has ignored the token', async (t) => {
   const { logs, open, sign } = await startLogin(t, {
     prepare: (app) => app.addHook('onRequest', async (request) => { await request.jwtVerify() })
