@@ -3,6 +3,7 @@ import { PollingWebSocket } from '../../src/client/polling/index.ts'
 import { createProcedure, defineWebsocketRoute } from '../../src/index.ts'
 import { drive } from '../../src/testing/index.ts'
 import { apiOf, errorOf, untilClosed } from '../example/helpers.ts'
+import { connect } from '../helpers/client.ts'
 import { gate, until } from '../helpers/until.ts'
 import { ANOTHER_USER, claimsOf, skipSeconds, startLogin } from './helpers.ts'
 
@@ -41,6 +42,39 @@ for (const [name, options] of Object.entries({
     await until(() => handled.length === 2)
     t.strictSame([ends, refreshes], [['3000 login expired'], [false, true]])
     t.strictSame([handled, reports, logs], [[['ann', 1], ['ann', 2]], [], []])
+  })
+}
+
+for (const hasLeft of [false, true]) {
+  void t.test(`a waiting mutation does not start after the expiry: ${hasLeft}`, async (t) => {
+    const stored = gate()
+    let writes = 0
+    const write = procedure.mutation({
+      concurrent: true,
+      async handler () {
+        writes++
+        await stored.opened
+      }
+    })
+    let isTerminated = false
+    const { handled, logs, sign, url } = await startLogin(t, {
+      handler: { procedures: { write }, terminate () { isTerminated = true } },
+      websocketOptions: { maxConcurrentCalls: 1 }
+    })
+    const client = await connect(t, url('/'), {
+      headers: { authorization: `Bearer ${sign('ann')}` }
+    })
+    for (const ref of [1, 2, 3]) client.send({ $call: 'write', ref })
+    client.send({ value: 1 })
+    await until(() => handled.length === 1)
+    if (hasLeft) {
+      client.socket.close()
+      await client.closed
+    }
+    skipSeconds(t, 3601)
+    stored.open()
+    await until(() => writes > 1 || isTerminated)
+    t.strictSame([writes, logs], [1, []])
   })
 }
 

@@ -1,19 +1,21 @@
 import { AsyncResource } from 'node:async_hooks'
 import type { CallsOwner } from './owner.ts'
 
-type TimeSlice = CallsOwner['transport']['slice']
+type SlotsOwner = Pick<CallsOwner, 'closeIfDue' | 'transport'>
 
 /** Implements `maxConcurrentCalls` for one class of calls. Those above it wait in order. */
 export class Slots {
   readonly #max: number
-  readonly #slice: TimeSlice
+  readonly #connection: SlotsOwner
   readonly #waiting = new Map<object, () => void>()
   #taken = 0
 
-  constructor (max: number, slice: TimeSlice) {
+  constructor (max: number, connection: SlotsOwner) {
     this.#max = max
-    this.#slice = slice
+    this.#connection = connection
   }
+
+  get #slice (): SlotsOwner['transport']['slice'] { return this.#connection.transport.slice }
 
   /** Also true while a free slot waits for its turn, so that no call overtakes another. */
   get isFull (): boolean { return this.#taken >= this.#max || this.#waiting.size > 0 }
@@ -47,6 +49,7 @@ export class Slots {
   }
 
   #startFirst (): void {
+    this.#connection.closeIfDue()
     const [first] = this.#waiting
     if (first === undefined || this.#taken >= this.#max) return
     const [next, start] = first
