@@ -1,5 +1,6 @@
 // Every mistake in `init` closes the connection before the client receives or runs anything.
 import t from 'tap'
+import { topic } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'
 import { gate, until, watchProcess } from '../helpers/until.ts'
 import { claimsOf, REJECTED, startLogin } from './helpers.ts'
@@ -66,6 +67,59 @@ void t.test('catching the rejection admits nobody', async (t) => {
   client.send({ value: 1 })
   t.strictSame([await client.closed, client.received, handled, logs], [REJECTED, [], [], []])
 })
+
+const kept = topic('kept', { keep: { messages: 10, ms: 60_000 } })
+
+function writeToOthers (ws: any, value: string): void {
+  ws.broadcast('room', { value })
+  ws.publish('room', value)
+  ws.append(kept, { value })
+  ws.track('room', value)
+}
+
+for (const [name, [code, check]] of Object.entries<[number, (ws: any) => unknown]>({
+  'never checked': [1011, () => {}],
+  'not awaited': [1011, (ws) => { ws.authenticate(never) }],
+  'rejected and caught': [4401, (ws) => ws.authenticate(() => undefined).catch(() => {})]
+})) {
+  void t.test(`a client whose login is ${name} writes nothing to others`, async (t) => {
+    const terminated = gate()
+    const present: string[] = []
+    const { url } = await startLogin(t, {
+      handler: {
+        async init ({ query }: any, ws: any) {
+          if (query.member === undefined) {
+            await check(ws)
+            writeToOthers(ws, 'joined')
+            present.push(...ws.server.websock.presence('room').keys())
+            return ws.ok('stranger')
+          }
+          ws.subscribe('room')
+          await ws.follow(kept)
+          return ws.push({ value: 'ready' }, 'member')
+        },
+        async handleIn (message: unknown, _state: string, ws: any) {
+          await ws.append(kept, message)
+        },
+        handleInfo: (value: string, _state: string, ws: any) => ws.push({ value }),
+        terminate (_reason: unknown, state: string, ws: any) {
+          if (state === 'member') return
+          writeToOthers(ws, 'left')
+          terminated.open()
+        }
+      }
+    })
+    const member = await connect(t, url('/?member'))
+    await until(() => member.received.length === 1)
+    const stranger = await connect(t, url('/'), AS_ANN)
+    t.equal((await stranger.closed).code, code)
+    await terminated.opened
+    member.send({ value: 'last' })
+    await until(() => member.received.some((text) => String(text).includes('last')))
+    const values = member.received.map((text) => JSON.parse(String(text)).value)
+    t.strictSame([values, present], [['ready', 'last'], []])
+  })
+}
 
 void t.test('a rejection that nobody awaits does not end the process', async (t) => {
   const unhandled = watchProcess(t, 'unhandledRejection')

@@ -40,6 +40,8 @@ export class Login {
   /** Undefined once `init` has ended, because it holds the request and the token. */
   #applicant: Applicant | undefined
   #hasBegun = false
+  /** Whether the client has the `auth` option. */
+  readonly #isOffered: boolean
   /** Set once the login has been accepted. */
   #user: string | undefined
   /** What `authenticate` has rejected with, after it has closed the connection. */
@@ -56,9 +58,21 @@ export class Login {
     return logins.get(connection) ?? new Login(connection, undefined)
   }
 
+  /**
+   * Returns an error if the connection must not write to others, because its login is unchecked or
+   * rejected. If it is still open, that closes it.
+   */
+  static denyWrite (connection: LoginOwner): Error | undefined {
+    const login = logins.get(connection)
+    if (login === undefined || !login.#isLacking) return undefined
+    login.admitSend()
+    return (login.#rejection ??= new FST_WEBSOCK_UNAUTHORIZED('the login is unchecked'))
+  }
+
   private constructor (connection: LoginOwner, applicant: Applicant | undefined) {
     this.#connection = connection
     this.#applicant = applicant
+    this.#isOffered = applicant?.user !== undefined
   }
 
   authenticate<C extends Claims> (verify: Verify<C>): Promise<C> {
@@ -91,7 +105,7 @@ export class Login {
   initEnded (): void {
     this.#applicant?.hideToken()
     this.#applicant = undefined
-    if (!this.#hasBegun) logins.delete(this.#connection)
+    if (!this.#isExpected) logins.delete(this.#connection)
   }
 
   async #authenticate<C extends Claims> (verify: Verify<C>): Promise<C> {
@@ -148,10 +162,12 @@ export class Login {
     writeLog(this.#connection.getLog, 'info', { code, problem }, 'a websocket login was rejected')
   }
 
+  get #isExpected (): boolean { return this.#hasBegun || this.#isOffered }
+  get #isLacking (): boolean { return this.#isExpected && this.#user === undefined }
+
   /** Returns an error if the login is unchecked, and the client can still receive or be served. */
   #findMistake (): Error | undefined {
-    const isExpected = this.#hasBegun || this.#applicant?.user !== undefined
-    if (!isExpected || this.#user !== undefined) return undefined
+    if (!this.#isLacking) return undefined
     const { mailbox, transport } = this.#connection
     if (mailbox.dropped && !transport.queue.open) return undefined
     return new FST_WEBSOCK_INVALID_LOGIN(this.#hasBegun ? NOT_AWAITED : NEVER_CALLED)
@@ -159,7 +175,7 @@ export class Login {
 }
 
 /** With a forgotten `await`, any client could end the process by sending a wrong token. */
-function markHandled<Value> (promise: Promise<Value>): Promise<Value> {
+export function markHandled<Value> (promise: Promise<Value>): Promise<Value> {
   promise.catch(() => {})
   return promise
 }
