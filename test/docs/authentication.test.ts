@@ -84,7 +84,8 @@ void t.test('the hook of the guide admits a token only to ws.authenticate', asyn
   await until(() => countAccepted(app) === 1)
 
   const protocols = ['websock-user.ann', 'websock-token.unchecked']
-  t.equal((await (await connect(t, url('/unported'), { protocols })).closed).code, 1011)
+  // Its `init` relies on the hook, so it must not run for a stranger.
+  t.equal((await refused(url('/unported'), { protocols })).status, 401)
   t.equal((await refused(url('/ws'))).status, 401)
 })
 

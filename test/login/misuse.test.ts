@@ -84,14 +84,14 @@ for (const [name, [code, check]] of Object.entries<[number, (ws: any) => unknown
 })) {
   void t.test(`a client whose login is ${name} writes nothing to others`, async (t) => {
     const terminated = gate()
-    const present: string[] = []
+    const present: unknown[] = []
     const { url } = await startLogin(t, {
       handler: {
         async init ({ query }: any, ws: any) {
           if (query.member === undefined) {
             await check(ws)
             writeToOthers(ws, 'joined')
-            present.push(...ws.server.websock.presence('room').keys())
+            present.push(...ws.server.websock.presence('room'))
             return ws.ok('stranger')
           }
           ws.subscribe('room')
