@@ -87,6 +87,17 @@ void t.test('refreshes a stale token, also after getToken has failed', async (t)
   t.strictSame([refreshes, handled, reports], [[false, true, true], [['ann', 1]], []])
 })
 
+void t.test('getToken can be a method of auth', async (t) => {
+  const { handled, open, sign } = await startLogin(t)
+  class Session {
+    readonly user = 'ann'
+    getToken (): string { return sign(this.user) }
+  }
+  const { ends } = open({ auth: new Session() })
+  await until(() => handled.length > 0 || ends.length > 0)
+  t.strictSame([handled, ends], [[['ann', 1]], []])
+})
+
 void t.test('getToken can refresh a cookie', async (t) => {
   const { handled, http, open, sign } = await startLogin(t)
   const headers = { origin: http(''), cookie: `token=${sign('ann', -1)}` }

@@ -12,12 +12,13 @@ export class Credentials {
   /** Whether the latest token may have come from a cache. */
   #mayBeStale = false
 
-  constructor ({ user, getToken }: AuthOptions) {
+  constructor (auth: AuthOptions) {
+    const { user } = auth
     if (typeof user !== 'string' && !Number.isSafeInteger(user)) {
       throw new TypeError('auth.user must be the id of the user')
     }
     this.#user = String(user)
-    this.#getToken = getToken
+    this.#getToken = auth.getToken?.bind(auth)
   }
 
   /** Resolves with the subprotocols for an attempt, or with null if nobody is logged in. */
