@@ -87,6 +87,17 @@ void t.test('refreshes a stale token, also after getToken has failed', async (t)
   t.strictSame([refreshes, handled, reports], [[false, true, true], [['ann', 1]], []])
 })
 
+void t.test('getToken can be a method of auth', async (t) => {
+  const { handled, open, sign } = await startLogin(t)
+  class Session {
+    readonly user = 'ann'
+    getToken (): string { return sign(this.user) }
+  }
+  const { ends } = open({ auth: new Session() })
+  await until(() => handled.length > 0 || ends.length > 0)
+  t.strictSame([handled, ends], [[['ann', 1]], []])
+})
+
 void t.test('getToken can refresh a cookie', async (t) => {
   const { handled, http, open, sign } = await startLogin(t)
   const headers = { origin: http(''), cookie: `token=${sign('ann', -1)}` }
@@ -191,6 +202,27 @@ void t.test('a hook can leave a token to ws.authenticate, and opens no other rou
   const headers = { 'sec-websocket-protocol': 'websock-user.ann, websock-token.any' }
   t.equal((await refused(url('/plain'), { headers })).status, 401)
   t.strictSame(logs, [])
+})
+
+void t.test('a hook leaves an expired cookie to ws.authenticate too', async (t) => {
+  const { handled, http, open, sign } = await startLogin(t, {
+    prepare (app) {
+      app.addHook('onRequest', async (request) => {
+        if (request.websockToken === undefined) await request.jwtVerify()
+      })
+    }
+  })
+  const headers = { origin: http(''), cookie: `token=${sign('ann', -1)}` }
+  const { ends } = open({
+    ...ann(({ refresh }) => {
+      if (refresh) headers.cookie = `token=${sign('ann')}`
+      return ''
+    }),
+    WebSocket: withHeaders(headers)
+  })
+  await until(() => handled.length > 0)
+  // A browser would not see the status of a 401, and so would never refresh its cookie.
+  t.strictSame(ends, ['4401 login rejected'])
 })
 
 void t.test('explains the 401 of a hook that has ignored the token', async (t) => {
