@@ -2,7 +2,7 @@ import { pass } from '../connection/shutdown-helpers.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 import { test, type FrozenClock } from '../pubsub/frozen-clock.ts'
-import { Sender, settle, start } from './sender.ts'
+import { range, Sender, settle, start } from './sender.ts'
 import { Site, type SiteSpec } from './site.ts'
 
 /** Half of the default `terminateTimeoutMs`. */
@@ -81,6 +81,26 @@ test('with onOpen, it handles a message that was sent before the client knew', a
 
   t.strictSame(await sender.finish(), {
     runs: [[LOGIN, 1], [LOGIN + 1]], dropped: [], lost: [], ends: ['1012']
+  })
+})
+
+test('with onOpen, it handles an upload that is ahead of the confirmation', async (t, clock) => {
+  const save = gate()
+  const site = await Site.start(t, { script: { 1: () => save.opened } })
+  let logins = 0
+  const sender: Sender = new Sender(t, site, { onOpen: () => sender.send(LOGIN + logins++) })
+  await site.untilReceived(1)
+  sender.send(...range(1, 40).map((n) => ({ n, text: 'x'.repeat(50_000) })))
+  await until(() => site.runs[0]!.length === 2)
+  await site.deploy()
+  await turns()
+  await passHalfTime(clock)
+  await passHalfTime(clock)
+  save.open()
+  await until(() => site.runs[1]?.length === 1)
+
+  t.strictSame(await sender.finish(), {
+    runs: [[LOGIN, ...range(1, 40)], [LOGIN + 1]], dropped: [], lost: [], ends: ['1012']
   })
 })
 
