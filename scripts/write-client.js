@@ -12,8 +12,8 @@ const { buildSync } = require('esbuild')
 const INTERNAL_MEMBERS = `
   answered awaitsReceipt bytesInTransit canPing comeBack countStale cover culprit delayForLimit
   dueAt endedInInit expectsReceipts expectsResponses extract failAll flushBeforeClose forgetLimit
-  hasCallbacks hasPingFrames hasReceipts isControl isExempt isFull isLate isPaused isPolling
-  isPrecaution isServerSending judge judgeProgress lastEnd ledger linger mayPing negotiate
+  getUrlParameter hasCallbacks hasPingFrames hasReceipts isControl isExempt isFull isLate isPaused
+  isPolling isPrecaution isServerSending judge judgeProgress lastEnd ledger linger mayPing negotiate
   oldestUnanswered onBeforeClose onFrame onFreeze onNoReceipts onShow onStateChange onWake parameter
   pingReceived readReceipt receiveResponse recover refill remainingMs requeue sendPing sendPingFrame
   sentAt serialize setLimit

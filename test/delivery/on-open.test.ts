@@ -94,6 +94,37 @@ test('drops what precedes a message that restores the state of onOpen', async (t
   })
 })
 
+test('it does so too if that message has been cancelled', async (t) => {
+  const { sender } = await startWith(t, ({ api }) => { void settle(api.save({ n: 100 })) })
+  whenOffline(sender, () => {
+    const controller = new AbortController()
+    sender.send(2)
+    void t.rejects(sender.api.save({ n: 100 }, { signal: controller.signal }))
+    controller.abort()
+    sender.send(3)
+  })
+  sender.send(101, 1)
+  await until(() => sender.ends.length > 0)
+
+  t.strictSame(await sender.finish(), {
+    runs: [[100, 101, 1], [100, 3]], dropped: [2], lost: FAILED, ends: ['1011']
+  })
+})
+
+test('a call with retry is not resent if the state of onOpen was restored after it', async (t) => {
+  const { site, sender } = await startWith(t, (sender) => sender.send(100))
+  sender.socket.pause()
+  sender.send(101)
+  const call = settle(sender.api.save({ n: 2 }, { retry: true }))
+  sender.send(100)
+  await until(() => site.runs[0]?.length === 4)
+  // A paused socket would deliver its unread data when it closes.
+  sender.socket.removeAllListeners('message').terminate()
+
+  t.strictSame(await call, { code: 'lost', sent: true })
+  t.strictSame((await sender.finish()).runs.flat().filter((n) => n === 2), [2])
+})
+
 test('of the edits that are queued offline, only those for the open document run', async (t) => {
   let document = 100
   const { sender } = await startWith(t, (sender) => sender.send(document))
