@@ -241,6 +241,25 @@ test('keeps a connection whose server has paused reading', async (t, clock) => {
   t.strictSame(await sender.finish(), { runs: [[1, 2]], dropped: [], lost: [], ends: [] })
 })
 
+test('it does so too while an expired connection waits for its write', async (t, clock) => {
+  const save = gate()
+  const { site, sender } = await start(t, {
+    script: { 1: () => save.opened }, options: { maxMailboxLength: 1 }
+  })
+  sender.send(1, 2)
+  await site.untilReceived(2)
+  const pause = sender.nextFrame()
+  site.connections[0]!.closeAt(Date.now() + 1000, 3000, 'expired')
+  await clock.runUntilSettled(pause)
+  t.match(await pause, /"pause":true/)
+  await clock.advance(40_000)
+  save.open()
+
+  t.strictSame(await sender.finish(), {
+    runs: [[1], [2]], dropped: [], lost: [], ends: ['3000 expired']
+  })
+})
+
 test('with ping: false, it keeps a dead link', async (t, clock) => {
   const { sender } = await start(t, { options: { heartbeatIntervalMs: 0 } }, { ping: false })
   sender.socket.pause()
