@@ -106,7 +106,7 @@ export class Shutdown implements Work {
     const connection = this.#connection
     this.plan = plan
     const timeout = this.#termination.beginDraining(this, drainLeftMs)
-    connection.receipts?.shutdownBegan()
+    connection.receipts?.shutdownBegan(!this.#isRestarting)
     if (connection.limits.shutdownMessages === 'drop') this.#termination.backlog.dropForShutdown()
     else this.finishing = new Finishing(connection, timeout)
     connection.tasks.startGracePeriod(drainLeftMs ?? Infinity)
