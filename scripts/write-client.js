@@ -10,13 +10,13 @@ const { buildSync } = require('esbuild')
  * come from the CommonJS build. test/client/size.test.ts checks that.
  */
 const INTERNAL_MEMBERS = `
-  answered awaitsReceipt bytesInTransit canPing comeBack countStale cover culprit delayForLimit
-  dueAt endedInInit expectsReceipts expectsResponses extract failAll flushBeforeClose forgetLimit
-  hasCallbacks hasPingFrames hasReceipts isControl isExempt isFull isLate isPaused isPolling
-  isPrecaution isServerSending judge judgeProgress lastEnd ledger linger mayPing mayRefresh
-  negotiate oldestUnanswered onBeforeClose onFrame onFreeze onNoReceipts onShow onStateChange onWake
-  parameter pingReceived readReceipt receiveResponse recover refill remainingMs requeue sendPing
-  sendPingFrame sentAt serialize setLimit
+  answered awaitsReceipt bytesInTransit canPing comeBack comparable countStale cover culprit
+  delayForLimit dueAt endedInInit expectsReceipts expectsResponses extract failAll flushBeforeClose
+  forgetLimit getUrlParameter hasCallbacks hasPingFrames hasReceipts isControl isExempt isFull
+  isLate isPaused isPolling isPrecaution isServerSending judge judgeProgress lastEnd ledger linger
+  mayPing mayRefresh negotiate oldestUnanswered onBeforeClose onFrame onFreeze onNoReceipts onShow
+  onStateChange onWake parameter pingReceived readReceipt receiveResponse recover refill remainingMs
+  requeue sendPing sendPingFrame sentAt serialize setLimit
 `.trim().split(/\s+/)
 
 module.exports = { INTERNAL_MEMBERS }

@@ -50,6 +50,15 @@ test('the same call in onOpen counts as the same, although its ref differs', asy
   t.strictSame((await sender.finish()).runs, [[100, 1], [100, 2]])
 })
 
+test('the same request counts as the same, although its own ref recurs in it', async (t) => {
+  const { sender } = await startWith(t, ({ client }, index) => {
+    void settle(client.request({ n: 100, ref: String(index) }))
+  })
+  sender.send(1, 2)
+
+  t.strictSame((await sender.finish()).runs, [[100, 1], [100, 2]])
+})
+
 const DIFFERENT_STARTS: Record<string, { onOpen: OnOpen, second: number[] }> = {
   'another message': { onOpen: (sender, index) => sender.send(100 + index), second: [101] },
   'one more message': {

@@ -1,6 +1,21 @@
+import type { Reconnector } from '../connection/reconnector.ts'
 import { startTimer, type Timer } from '../environment.ts'
-import type { Ledger, LedgerOwner } from './ledger.ts'
 import { MAX_DELAYS, REQUEST_DELAY_MS, STEADY_BYTES, UPLOAD_BYTES } from './limits.ts'
+
+/** What the requests need from the `Ledger`, which documents each member. */
+interface RequestingLedger {
+  readonly hasReceipts: boolean | undefined
+  readonly token: string
+  readonly bytes: number
+  readonly expectsResponses: boolean
+  giveUp (): void
+}
+
+export interface RequestsOwner {
+  readonly connection: Reconnector
+  /** The `maxBufferedBytes` option. */
+  readonly maxBytes: number
+}
 
 /**
  * Decides when a connection asks for a receipt: a second after a message, unless an upload has
@@ -11,8 +26,8 @@ export class ReceiptRequests {
   sentAt = 0
   /** Whether the server has sent a message during the current delay. */
   isServerSending = false
-  readonly #ledger: Ledger
-  readonly #owner: LedgerOwner
+  readonly #ledger: RequestingLedger
+  readonly #owner: RequestsOwner
   /** The last frame before the latest request, and before each one without a response. */
   #covered = -1
   #unanswered: number[] = []
@@ -24,7 +39,7 @@ export class ReceiptRequests {
   #delayTimer: Timer | undefined
   #burstTimer: Timer | undefined
 
-  constructor (ledger: Ledger, owner: LedgerOwner) {
+  constructor (ledger: RequestingLedger, owner: RequestsOwner) {
     this.#ledger = ledger
     this.#owner = owner
   }
