@@ -1,6 +1,6 @@
 // The time of `ws.closeAt` is routine for the library's client, which loses and doubts nothing.
 import t from 'tap'
-import { gate, until } from '../helpers/until.ts'
+import { gate, turns, until } from '../helpers/until.ts'
 import { range, settle, start } from './sender.ts'
 import type { Context } from './site.ts'
 
@@ -47,6 +47,40 @@ void t.test('a message whose guard is running is handled on the next connection'
   })
   t.equal(await site.countUnhandled(), 0)
 })
+
+const GUARD_ENDS: Record<string, (ws: Context) => unknown> = {
+  accepts: () => undefined,
+  rejects: (ws) => ws.push({ event: 'forbidden' })
+}
+
+for (const [name, endGuard] of Object.entries(GUARD_ENDS)) {
+  void t.test(`a guard that ${name} beside a running write costs nothing`, async (t) => {
+    const [paid, checked] = [gate(), gate()]
+    const { site, sender } = await start(t, {
+      script: { 1: () => paid.opened },
+      handler: {
+        async guard ({ n }, index, ws) {
+          if (n !== 2 || index !== 0) return
+          await checked.opened
+          return endGuard(ws)
+        }
+      }
+    })
+    const payment = settle(sender.api.saveBeside({ n: 1 }))
+    sender.send(2)
+    await site.untilReceived(2)
+    await expire(site.connections[0]!)
+    checked.open()
+    await turns()
+    paid.open()
+
+    t.equal(await payment, 1)
+    sender.send(3)
+    await until(() => site.runs.flat().includes(3))
+    t.strictSame([site.runs, sender.dropped, sender.lost], [[[1], [2, 3]], [], []])
+    t.strictSame(site.warnings, [])
+  })
+}
 
 void t.test('expiries under steady traffic lose and double nothing', async (t) => {
   const jobs = range(1, 200)

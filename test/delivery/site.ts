@@ -111,6 +111,14 @@ export class Site {
             return job.n
           }
         }),
+        saveBeside: procedure.mutation({
+          input: JOB,
+          concurrent: true,
+          async handler (job, { state }) {
+            await run(job, state)
+            return job.n
+          }
+        }),
         watch: procedure.stream({
           input: JOB,
           async * handler (job, { state }) {
