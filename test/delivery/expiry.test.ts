@@ -50,7 +50,8 @@ void t.test('a message whose guard is running is handled on the next connection'
 
 const GUARD_ENDS: Record<string, (ws: Context) => unknown> = {
   accepts: () => undefined,
-  rejects: (ws) => ws.push({ event: 'forbidden' })
+  rejects: (ws) => ws.push({ event: 'forbidden' }),
+  'is aborted': (ws) => ws.signal.throwIfAborted()
 }
 
 for (const [name, endGuard] of Object.entries(GUARD_ENDS)) {
