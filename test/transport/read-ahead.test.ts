@@ -18,7 +18,11 @@ async function startDevice (t: Test, options: WebsocketOptions = {}) {
   const handled: number[] = []
   const reasons: TerminateReason[] = []
   let socket!: Socket
-  let ws!: { send (message: string): boolean, ref: { replace (): Promise<boolean> } }
+  let ws!: {
+    send (message: string): boolean
+    pause (): void
+    ref: { replace (): Promise<boolean> }
+  }
   const server = await startRoute(t, {
     init ({ request }, context) {
       socket = request.raw.socket
@@ -99,6 +103,19 @@ void t.test('ref.replace handles the messages that were read ahead', async (t) =
   const { handled, summary } = await finish()
   t.strictSame([await replaced, handled, summary.messagesUnhandled], [true, 5000, undefined])
   t.hasStrict(summary, { type: 'remote', code: 1008, reason: 'replaced' })
+})
+
+void t.test('ref.replace gives false if a pause keeps those messages unread', async (t) => {
+  const { socket, ws, upload, finish } = await startDevice(t, { terminateTimeoutMs: 300 })
+  await upload(5000, 150)
+  ws.pause()
+  const written = socket.bytesWritten
+  const replaced = ws.ref.replace()
+  await until(() => socket.bytesWritten > written)
+  const finished = finish()
+  t.equal(await replaced, false)
+  socket.destroy()
+  t.ok((await finished).handled < 5000)
 })
 
 void t.test('reading ahead stops at maxMailboxBytes, and loses nothing', async (t) => {

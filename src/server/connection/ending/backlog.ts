@@ -110,7 +110,10 @@ export class Backlog implements CountedBacklog {
   countHeld (): void { if (!this.#isHeldCounted) this.#connection.messagesUnhandled++ }
 
   /** Call it before a shutdown, or an interrupted `init`, drops the messages. */
-  noteLoss (): void { this.isCutShort ||= this.#connection.mailbox.frames > 0 }
+  noteLoss (): void {
+    const { mailbox, transport } = this.#connection
+    this.isCutShort ||= mailbox.frames > 0 || transport.hasReadAhead
+  }
 
   /** Drops the messages, and all other items except `handleDrain`. */
   dropForShutdown (): void {
