@@ -61,7 +61,7 @@ async function startNode (t: Test, port: number, sessions: object) {
   const node = await startBusyNode(t, port, (app) => {
     const get = (path: string, { websocketHandler }: any) =>
       app.get(path, { websocketHandler: { ...websocketHandler, handleIn } })
-    logOut = addGuide({ websock: app.websock, get }, loginOf, sessions)
+    logOut = addGuide({ websock: app.websock, get }, loginOf, sessions).logOut
   })
 
   async function chatAs (user: string) {

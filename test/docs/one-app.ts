@@ -40,7 +40,7 @@ export async function startNode (t: Teardown, deployment: Deployment): Promise<T
   t.teardown(() => app.close())
 
   // Not registered as a plugin, because the authenticated routes must be in its context.
-  const { auth } = loadModule(readCookieRecipe(library))
+  const { auth } = loadModule(readCookieRecipe('typebox'))
   await auth(app, { secret: 'the secret of both nodes', checkPassword: async () => true })
 
   const cookieRoute = await readRoute('guides/authentication', 'jwtVerify')
@@ -68,7 +68,7 @@ function addKicking (app: App, loggedOut: Set<string>): any {
   }
   let handler
   const get = (_path: string, route: any): void => { handler = route.websocketHandler }
-  const logOut = addGuide({ websock: app.websock, get }, loginOf, sessions)
+  const { logOut } = addGuide({ websock: app.websock, get }, loginOf, sessions)
 
   app.addHook('preHandler', async (request) => {
     if (request.routeOptions.url === '/logout') {
