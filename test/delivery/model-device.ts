@@ -13,8 +13,6 @@ export interface Task {
   /** The document to select. Such a message is no task of the device. */
   readonly open?: number
   readonly token?: number
-  /** True if it changes the document, instead of restoring it in `onOpen`. */
-  readonly isSwitch?: boolean
   readonly fault?: Fault | undefined
   /** How long its handler takes. 0: it is synchronous. */
   readonly ms?: number
@@ -147,7 +145,8 @@ export class Device {
     if (this.onOpen !== 'switching' && this.onOpen !== 'scoped') return
     this.hasSentSinceOpen = true
     this.#document = this.#random(3)
-    this.#client.send({ n: 0, open: this.#document, isSwitch: true })
+    // The same message as in `onOpen`. Only `scope` could notice a return by another one.
+    this.#client.send({ n: 0, open: this.#document })
   }
 
   /** Delays what the server sends, so that the next tasks may cross its close frame. */

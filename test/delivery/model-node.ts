@@ -18,6 +18,7 @@ export interface World {
 interface State {
   readonly device: Device
   document: number
+  hasOpened?: boolean
 }
 
 /** Starts a node whose route does what each task says, and records that in its device. */
@@ -38,7 +39,9 @@ export function startNode (t: Teardown, world: World): Promise<TestServer> {
     handleIn (task: Task, state: State, ws: Context) {
       if (task.open === undefined) return handle(task, state, ws)
       state.document = task.open
-      if (task.isSwitch === true) state.device.switches++
+      // The first one is that of `onOpen`.
+      if (state.hasOpened === true) state.device.switches++
+      state.hasOpened = true
     },
     handleInfo: ({ ms, throws }: { ms: number, throws: boolean }) =>
       after(ms, () => throws ? crash() : undefined),

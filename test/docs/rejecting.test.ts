@@ -218,7 +218,7 @@ void t.test('a middleware that closes call.ws accepts the call of a caller', asy
   t.strictSame(saved, [1])
 })
 
-void t.test('a concurrent mutation and its middleware can start after closeAt', async (t) => {
+void t.test('a waiting concurrent mutation does not start after closeAt', async (t) => {
   const slow = gate()
   const expiresAt = Date.now() + 3_600_000
   const steps: string[] = []
@@ -243,7 +243,7 @@ void t.test('a concurrent mutation and its middleware can start after closeAt', 
   Date.now = () => now() + 3_600_000
   slow.open()
   await untilEnded()
-  t.strictSame([steps, saved], [['in time', 'expired'], [1, 2]])
+  t.strictSame([steps, saved], [['in time'], [1]])
 })
 
 // Kicks
