@@ -42,6 +42,7 @@ for (const [name, fault] of Object.entries(FAULTS)) {
 
     await fault(redis)
     await until(() => websock.stats().engine?.connected === false)
+    t.hasStrict(await reader.take(2), [{ $to: 'news', stale: true }, { $to: 'chat', stale: true }])
 
     // In parallel, so that the timeouts overlap.
     t.jobs = 10
