@@ -20,6 +20,8 @@ import { HTTPS } from '../helpers/server.ts'
  *   server (`stuck` and `small`): this library disconnects it, so it gets only the first part of
  *   the bytes that ws sends.
  * - A socket that fails (`rough`): the sent bytes are not compared.
+ * - A reset directly behind the last packets: this library also handles what the kernel still
+ *   holds when a write fails, ws loses it.
  * - Invalid UTF-8 in an unfinished text: this library closes at the first invalid byte, ws reads on
  *   and may find another error or the end first.
  */
@@ -56,7 +58,7 @@ for (const [name, trials, tls] of [['TCP', TRIALS], ['TLS', TRIALS / 4, HTTPS]] 
           ends[end] = (ends[end] ?? 0) + 1
           const same = isRejectedEarlier(ours, ws, script) || (sentSameBytes(ours, ws, script) &&
             JSON.stringify([ours.seen, ours.ended]) === JSON.stringify([ws.seen, ws.ended]))
-          if (same) continue
+          if (same || hasReadMore(ours, ws, script)) continue
           failed.push(n)
           reportDifference(t, n, ours, ws)
         } catch (error) {
@@ -84,6 +86,12 @@ function isRejectedEarlier (ours: Outcome, ws: Outcome, script: Script): boolean
   // ws finds the same error at the end of the text, and may have handled those messages by then.
   if (ws.ended.join() === 'error 1007') return ws.seen.length > ours.seen.length
   return /^(error 100[29]|remote 1006 )$/.test(ws.ended.join())
+}
+
+/** True when a reset has cost only ws the last frames. */
+function hasReadMore (ours: Outcome, ws: Outcome, { hasty, rough }: Script): boolean {
+  if (!hasty || rough !== 'reset' || ws.ended.join() !== 'remote 1006 ') return false
+  return ours.seen.length > ws.seen.length && ws.seen.every((line, i) => line === ours.seen[i])
 }
 
 /** True for the same sent bytes, except for the intended differences. */
