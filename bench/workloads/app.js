@@ -6,6 +6,8 @@ const { RECEIPT_TOKEN } = require('../load/app/receipts')
 
 const CONNECTIONS = 16
 const MEMBERS = 1000
+const BUSY_ROOM = { members: 200, senders: 10 }
+const QUIET_ROOM = { members: 10, pauseMs: 2 }
 /** With one message per system call, code runs less often per second, and is optimized later. */
 const SLOW_WARM_UP = 1.5
 /**
@@ -31,6 +33,7 @@ const FASTIFY = { name: 'Fastify route', server: 'app/fastify', protocol: 'http'
 
 const CALL_ROWS = [BARE_WS, ZOD, TYPEBOX, TRPC, ORPC, SOCKET_IO]
 const LIST_ROWS = [BARE_WS, ZOD, TYPEBOX, TRPC_WITH_DATES, ORPC, SOCKET_IO, FASTIFY]
+const BROADCAST_ROWS = [BARE_WS, ZOD, TRPC_WITH_DATES, ORPC, SOCKET_IO]
 const ROOM_ROWS = [BARE_WS, ZOD, TRPC, ORPC, SOCKET_IO]
 
 /**
@@ -71,10 +74,18 @@ const TABLES = [
   {
     group: 'rooms',
     title: 'Broadcast, per member',
-    rows: [BARE_WS, ZOD, TRPC_WITH_DATES, ORPC, SOCKET_IO],
-    load: { scenario: 'announce' },
+    rows: BROADCAST_ROWS,
+    load: { scenario: 'announce', senders: 1 },
     connections: MEMBERS + 1,
-    rooms: { isShared: true }
+    rooms: { senders: 1 }
+  },
+  {
+    group: 'busy-room',
+    title: 'Broadcast in a busy room, per member',
+    rows: BROADCAST_ROWS,
+    load: { scenario: 'announce', senders: BUSY_ROOM.senders },
+    connections: BUSY_ROOM.members + BUSY_ROOM.senders,
+    rooms: { senders: BUSY_ROOM.senders }
   },
   {
     group: 'rooms',
@@ -82,7 +93,7 @@ const TABLES = [
     rows: ROOM_ROWS,
     load: { scenario: 'navigate' },
     warmUpFactor: SLOW_WARM_UP,
-    rooms: { isShared: false }
+    rooms: { senders: 0 }
   }
 ]
 
@@ -115,11 +126,31 @@ async function measureCpu ({ load, mode }, table) {
   }
 }
 
+/** The time from the request for a broadcast until the last member has it, on an idle server. */
+async function measureQuietRoom ({ load, mode }) {
+  const { members, pauseMs } = QUIET_ROOM
+  return {
+    name: 'quiet-room',
+    title: `Latency of a broadcast in a quiet room of ${members}`,
+    unit: 'p50 µs',
+    better: 'lower',
+    ...await measureTable({
+      load,
+      mode,
+      rows: [BARE_WS, ZOD, SOCKET_IO, BARE_WS_AGAIN],
+      connections: members + 1,
+      prepare: ({ name, protocol }) =>
+        load.ask('watchRooms', { group: name, protocol, senders: 1 }),
+      ask: ({ protocol }) => ['scenario', { protocol, scenario: 'announce', senders: 1, pauseMs }]
+    })
+  }
+}
+
 async function measureHeap ({ load, mode }) {
   const { connections } = mode.app
   const measure = async ({ server, row, bytesPerConnection }) => {
     const before = await server.memory()
-    await load.ask('watchRooms', { group: row.name, protocol: row.protocol, isShared: false })
+    await load.ask('watchRooms', { group: row.name, protocol: row.protocol })
     const after = await server.memory()
     const joined = bytesPerConnection.heap + (after.heap - before.heap) / connections
     return { value: bytesPerConnection.heap / 1000, more: { joined: joined / 1000 } }
@@ -151,5 +182,10 @@ module.exports = [
     name: 'heap',
     groups: ['app'],
     async * run (context) { yield await measureHeap(context) }
+  },
+  {
+    name: 'quiet-room',
+    groups: [],
+    async * run (context) { yield await measureQuietRoom(context) }
   }
 ]

@@ -57,22 +57,25 @@ const SCENARIOS = {
     }
   },
 
-  /** The client broadcasts to room 0, whose members are all other clients. */
-  announce ({ protocol, clients }, exchange) {
+  /** The first clients each broadcast to room 0 at once. Its members are all other clients. */
+  announce ({ protocol, clients, senders }, exchange) {
     const request = protocol.calls('announce', [ID + ROOMS], { room: 'room 0' })
-    const members = clients.slice(1)
-    const [reply, card] = [toBuffers(['']), toBuffers(['"card-0"'])]
-    return (client, done) => {
+    const members = clients.slice(senders)
+    const [reply, cards] = [toBuffers(['']), toBuffers(Array(senders).fill('"card-0"'))]
+    return (_client, done) => {
       let waiting = clients.length
-      const onReceived = () => { if (--waiting === 0) done(members.length) }
-      for (const member of members) exchange(member, undefined, card, onReceived)
-      exchange(client, request, reply, onReceived)
+      const onReceived = () => { if (--waiting === 0) done(members.length * senders) }
+      for (const member of members) exchange(member, undefined, cards, onReceived)
+      for (const sender of clients.slice(0, senders)) exchange(sender, request, reply, onReceived)
     }
   }
 }
 
-/** Repeats a scenario. `total` counts all operations, including those before `times.warmMs`. */
-async function measureScenario (clients, { scenario, protocol: name, ...options }, times) {
+/**
+ * Repeats a scenario. `total` counts all operations, including those before `times.warmMs`.
+ * With `pauseMs`, the server is idle between two exchanges. `value` is their median time in µs.
+ */
+async function measureScenario (clients, { scenario, protocol: name, pauseMs, ...options }, times) {
   const slice = new Slice()
   const exchange = buildExchange(clients, name, (error) => slice.fail(error))
   const run = SCENARIOS[scenario]({ ...options, clients, protocol: PROTOCOLS[name] }, exchange)
@@ -83,24 +86,25 @@ async function measureScenario (clients, { scenario, protocol: name, ...options 
     run(client, (operations) => {
       total += operations
       slice.end(beganAtMs)
-      repeat(client)
+      if (pauseMs === undefined) repeat(client)
+      else setTimeout(repeat, pauseMs, client)
     })
   }
   for (const client of scenario === 'announce' ? clients.slice(0, 1) : clients) repeat(client)
   const { latencyMicroseconds, loadCpu } = await slice.measure(times)
-  return { latencyMicroseconds, loadCpu, total }
+  return { latencyMicroseconds, loadCpu, total, value: latencyMicroseconds?.p50 }
 }
 
-/** Makes each client join a room: room 0 with `isShared`, and otherwise evenly spread ones. */
-function watchRooms (clients, { protocol: name, isShared }) {
+/** Makes the clients join evenly spread rooms. With `senders`, all but that many join room 0. */
+function watchRooms (clients, { protocol: name, senders = 0 }) {
   const protocol = PROTOCOLS[name]
   const expected = toBuffers([protocol.started])
-  const members = isShared ? clients.slice(1) : clients
+  const members = clients.slice(senders)
   return new Promise((resolve, reject) => {
     const exchange = buildExchange(members, name, reject)
     let waiting = members.length
     for (const [number, client] of members.entries()) {
-      const room = isShared ? 0 : Math.floor(number * ROOMS / members.length)
+      const room = senders > 0 ? 0 : Math.floor(number * ROOMS / members.length)
       roomOfClient.set(client, room)
       exchange(client, buildWatch(protocol, room), expected, () => {
         if (--waiting === 0) resolve()
