@@ -82,7 +82,12 @@ module.exports = [
     files: ['src/**/*.ts'],
     rules: {
       '@typescript-eslint/no-explicit-any': 'error',
-      'no-console': 'error'
+      'no-console': 'error',
+      'no-restricted-syntax': ['error', {
+        selector: 'ForInStatement',
+        message: 'After one object with integer keys, V8 deoptimizes a function with for...in ' +
+          'again and again. Loop over Object.keys.'
+      }]
     }
   }
 ]

@@ -21,7 +21,6 @@ export function copyFields (object: object): Record<string, unknown> {
 
 /** Integer keys come first. Another key that starts with a digit only costs a little time. */
 function hasIntegerKey (object: object): boolean {
-  // eslint-disable-next-line no-unreachable-loop -- `Object.keys` would allocate an array
-  for (const key in object) return key >= '0' && key < ':'
-  return false
+  const first = Object.keys(object)[0] ?? ''
+  return first >= '0' && first < ':'
 }

@@ -111,7 +111,10 @@ function isPlain (value: unknown, depth: number): boolean {
     return true
   }
   if (Object.getPrototypeOf(value) !== Object.prototype) return false
-  for (const key in value) if (!isPlain(value[key], depth + 1)) return false
+  for (const key of Object.keys(value)) {
+    const field = value[key]
+    if (typeof field !== 'string' && !isPlain(field, depth + 1)) return false
+  }
   return true
 }
 

@@ -75,7 +75,6 @@ function isShallowJson (value: unknown, levels: number): boolean {
     }
     return true
   }
-  // With `for...in`, Node 24 deoptimizes this function again for each message with integer keys.
   for (const key of Object.keys(value)) {
     const field = (value as Record<string, unknown>)[key]
     if (typeof field !== 'string' && !isShallowJson(field, levels - 1)) return false

@@ -58,7 +58,7 @@ const NOT_ON_101 = new RegExp(`^(${[
 export function toHeaderLines (reply: FastifyReply): string[] {
   const lines: string[] = []
   const headers = reply.getHeaders()
-  for (const name in headers) {
+  for (const name of Object.keys(headers)) {
     const value = headers[name]
     if (value === undefined || NOT_ON_101.test(name)) continue
     validateHeaderName(name)

@@ -73,7 +73,10 @@ function forEachObject (message: unknown, visit: (object: object) => void): void
       for (const item of value) if (typeof item === 'object') queue.push(item)
     } else if (isPlainObject(value)) {
       visit(value)
-      for (const key in value) if (typeof value[key] === 'object') queue.push(value[key])
+      for (const key of Object.keys(value)) {
+        const field = value[key]
+        if (typeof field === 'object') queue.push(field)
+      }
     }
   }
 }
@@ -82,7 +85,7 @@ function forEachObject (message: unknown, visit: (object: object) => void): void
 export function integerKeyBytes (object: object): number {
   let slots = 0
   // Integer keys come first, in ascending order.
-  for (const key in object) {
+  for (const key of Object.keys(object)) {
     if (!(key >= '0' && key < ':')) break
     const index = Number(key)
     if (index - slots >= MAX_GAP) return 0

@@ -21,7 +21,7 @@ export function readsOf (part: Part, input: unknown, { value: output, issues }: 
     // Its keys may be transformed.
     reads += sumReads(Object.values(fields))
   } else {
-    for (const key in output as object) reads += readsFor(fields[key])
+    for (const key of Object.keys(output as object)) reads += readsFor(fields[key])
   }
   if (!LISTING.has(part.type)) return Math.max(1, reads)
   return Math.max(1, reads, sumReads(Object.keys(fields)) - Object.keys(part.entries ?? {}).length)

@@ -112,11 +112,12 @@ function isAsync (part: Part): boolean {
 function childrenOf (part: Part): Part[] {
   const children: Part[] = []
   const add = (value: unknown): void => { if (isPart(value)) children.push(value) }
-  for (const key in part) {
-    const value = part[key]
+  for (const value of Object.values(part)) {
     if (Array.isArray(value)) value.forEach(add)
     else add(value)
   }
-  for (const key in part.entries) add(Object.getOwnPropertyDescriptor(part.entries, key)?.value)
+  for (const key of Object.keys(part.entries ?? {})) {
+    add(Object.getOwnPropertyDescriptor(part.entries, key)?.value)
+  }
   return children
 }

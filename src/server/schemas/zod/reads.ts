@@ -20,7 +20,7 @@ export function readsOf (def: ZodDefinition, value: unknown): number {
 /** The schema limits the number of its declared fields, so only their length counts. */
 function readsOfObject (def: ZodDefinition, value: Readonly<Record<string, unknown>>): number {
   let reads = READS_PER_OBJECT
-  for (const key in def.catchall === undefined ? def.shape as object : value) {
+  for (const key of Object.keys(def.catchall === undefined ? def.shape as object : value)) {
     reads += readsFor(value[key]) - 1
     if (def.catchall !== undefined) reads += 1 / KEYS_PER_READ
   }
