@@ -1,0 +1,117 @@
+import { isDate } from 'node:util/types'
+import type { MarkTree } from '../wire/dates.ts'
+import { compactIntegerKeys, copyFields } from '../wire/integer-keys.ts'
+import { isObject } from '../wire/objects.ts'
+import { classOf } from '../wire/values.ts'
+import { formatDate, hasBuiltInJson } from './iso-date.ts'
+
+type Fields = Record<string, unknown>
+type Key = string | number
+
+/** Deeper values, and so cycles, are left to the caller, which reports them. */
+const MAX_DEPTH = 64
+
+/** `markDates` has its own rules for these, even if they have a `toJSON`. */
+const SPECIAL_CLASSES = new Set(['Date', 'Map', 'Set', 'ArrayBuffer'])
+
+/**
+ * Prepares one value for `JSON.stringify`, and checks it in the same walk.
+ *
+ * It applies each `toJSON` once, and turns dates into strings, because `Date.prototype.toJSON`
+ * takes three times as long as the rest of a typical row. Only the arrays and objects that lead to
+ * such a value are copied.
+ */
+export class JsonWalk {
+  /**
+   * False once it has met a value that JSON may lose. It leaves that value and all later ones as
+   * they are, and the caller decides whether they can be sent, and words the error.
+   */
+  isComplete = true
+  /** What the last `convert` has found: 1 for a date, or the marks inside an array or object. */
+  marks: 1 | MarkTree | undefined
+  readonly #marksDates: boolean
+
+  /** @param marksDates True to collect the `marks` that `markDates` would put in `$dates`. */
+  constructor (marksDates = false) {
+    this.#marksDates = marksDates
+  }
+
+  /** Returns a value that `JSON.stringify` writes exactly like the given one. */
+  convert (value: unknown, key: Key = '', depth = 0): unknown {
+    this.marks = undefined
+    if (!isObject(value)) return isJsonPrimitive(value) ? value : this.#stopAt(value)
+    if (depth > MAX_DEPTH) return this.#stopAt(value)
+    const prototype: unknown = Object.getPrototypeOf(value)
+    if (prototype === Date.prototype) return this.#convertDate(value) ?? this.#stopAt(value)
+    const { toJSON } = value
+    if (typeof toJSON === 'function') {
+      if (isSpecial(value)) return this.#stopAt(value)
+      return this.#convertJsonForm(toJSON.call(value, String(key)), depth)
+    }
+    if (Array.isArray(value)) {
+      return prototype === Array.prototype ? this.#convertArray(value, depth) : this.#stopAt(value)
+    }
+    const hasOnlyFields = prototype === Object.prototype || classOf(value) === 'Object'
+    return hasOnlyFields ? this.#convertObject(value, depth) : this.#stopAt(value)
+  }
+
+  #stopAt (value: unknown): unknown {
+    this.isComplete = false
+    return value
+  }
+
+  #convertDate (value: object): string | undefined {
+    if (!isDate(value) || !hasBuiltInJson(value)) return undefined
+    if (this.#marksDates) this.marks = 1
+    return formatDate(value)
+  }
+
+  #convertJsonForm (json: unknown, depth: number): unknown {
+    const isFinal = isObject(json) ? typeof json.toJSON !== 'function' : isJsonPrimitive(json)
+    // `JSON.stringify` does not apply the `toJSON` of a result, so that needs a stand-in.
+    return isFinal ? this.convert(json, '', depth) : this.#stopAt({ toJSON: () => json })
+  }
+
+  #convertArray (items: unknown[], depth: number): unknown[] {
+    let copy = items
+    let tree: MarkTree | undefined
+    for (let i = 0; i < items.length && this.isComplete; i++) {
+      const item = items[i]
+      if (typeof item === 'string' || Number.isFinite(item)) continue
+      const converted = this.convert(item, i, depth + 1)
+      if (Object.is(converted, item)) continue
+      if (copy === items) copy = items.slice()
+      copy[i] = converted
+      if (this.marks !== undefined) (tree ??= {})[i] = this.marks
+    }
+    this.marks = tree
+    return copy
+  }
+
+  #convertObject (object: Fields, depth: number): Fields {
+    let copy = object
+    let tree: MarkTree | undefined
+    for (const key of Object.keys(object)) {
+      if (!this.isComplete) break
+      const field = object[key]
+      if (field === undefined || isJsonPrimitive(field)) continue
+      const converted = this.convert(field, key, depth + 1)
+      if (Object.is(converted, field)) continue
+      if (copy === object) copy = copyFields(object)
+      copy[key] = converted
+      if (this.marks !== undefined && key !== '__proto__') (tree ??= {})[key] = this.marks
+    }
+    if (tree !== undefined) compactIntegerKeys(tree)
+    this.marks = tree
+    return copy
+  }
+}
+
+function isJsonPrimitive (value: unknown): boolean {
+  if (typeof value === 'number') return Number.isFinite(value)
+  return typeof value === 'string' || typeof value === 'boolean' || value === null
+}
+
+function isSpecial (value: object): boolean {
+  return value instanceof Date || ArrayBuffer.isView(value) || SPECIAL_CLASSES.has(classOf(value))
+}
