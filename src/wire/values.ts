@@ -1,4 +1,4 @@
-import { isObject } from './objects.ts'
+import { isObject, keysOf } from './objects.ts'
 
 type Path = Array<string | number>
 type Payload = string | Uint8Array
@@ -22,7 +22,7 @@ export function classOf (value: unknown): string {
 export function lossOf (value: unknown): string | undefined {
   if (typeof value === 'number') return Number.isFinite(value) ? undefined : String(value)
   if (!isObject(value) || Object.getPrototypeOf(value) === Object.prototype) return undefined
-  if (value instanceof Date && Number.isNaN(+value)) return 'invalid Date'
+  if (value instanceof Date && Number.isNaN(value.getTime())) return 'invalid Date'
   if (Array.isArray(value) || typeof value.toJSON === 'function') return undefined
   const kind = classOf(value)
   // A class of the app may have a tag too, but then it also has fields.
@@ -86,7 +86,7 @@ export function visitLosses (message: unknown, onLoss: OnLoss): void {
     if (kind) return onLoss(kind, path, value)
     if (!isObject(value)) return
     seen.add(given)
-    for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
+    for (const key of keysOf(value)) {
       const child = value[key]
       path.push(key)
       if (child === undefined && typeof key === 'number') onLoss('undefined', path, child)
@@ -106,6 +106,8 @@ function isPlain (value: unknown, depth: number): boolean {
   if (depth > MAX_PLAIN_DEPTH || value.toJSON) return value instanceof Date && !lossOf(value)
   if (Array.isArray(value)) {
     for (let i = 0; i < value.length; i++) {
+      // V8 would allocate each fractional number that is passed to a function.
+      if (Number.isFinite(value[i])) continue
       if (value[i] === undefined || !isPlain(value[i], depth + 1)) return false
     }
     return true

@@ -127,7 +127,7 @@ class Place {
   flatten (given: unknown, copies: { integerKeyBytes: number }): unknown {
     if (!isObject(given) || this.#structures.length === 0) return given
     const { declared, other } = this.#children ??= this.#buildChildren()
-    if (Array.isArray(given)) return Array.from(given, (item) => other.flatten(item, copies))
+    if (Array.isArray(given)) return other.#flattenItems(given, copies)
     if (this.#classes.some((Class) => given instanceof Class)) return given
     const value = toJson(given)
     if (!isObject(value) || Array.isArray(value)) return value
@@ -140,8 +140,17 @@ class Place {
     }
     if (this.#keepsIntegerKeys) copies.integerKeyBytes += integerKeyBytes(copy)
     for (const key of Object.keys(copy)) {
-      copy[key] = (declared.get(key) ?? other).flatten(copy[key], copies)
+      const field = copy[key]
+      if (isObject(field)) copy[key] = (declared.get(key) ?? other).flatten(field, copies)
     }
+    return copy
+  }
+
+  /** `Array.from` with a callback takes ten times as long. */
+  #flattenItems (items: readonly unknown[], copies: { integerKeyBytes: number }): unknown[] {
+    const copy = [...items]
+    if (this.#structures.length === 0) return copy
+    for (let i = 0; i < copy.length; i++) copy[i] = this.flatten(copy[i], copies)
     return copy
   }
 
