@@ -1,0 +1,154 @@
+// A value arrives the same, and costs the same callbacks, on whichever path the server sends it.
+import { decode, encode } from '@msgpack/msgpack'
+import { type } from 'arktype'
+import t, { type Test } from 'tap'
+import { Type } from 'typebox'
+import * as v from 'valibot'
+import { z } from 'zod'
+import { typed } from '../../src/index.ts'
+import { connect } from '../helpers/client.ts'
+import { FUZZ_SEED, pick, randomFrom, type Random } from '../helpers/random.ts'
+import { startServer } from '../helpers/server.ts'
+import { procedure, start } from '../procedures/server.ts'
+
+const msgpack = { opcode: 'binary', encode: (message: unknown) => encode(message), decode }
+const CODECS = { JSON: undefined, MessagePack: msgpack }
+const PATHS = ['push', 'broadcast', 'output', 'stream', 'join'] as const
+
+type Path = typeof PATHS[number]
+
+/** Returns a function that sends a value on one path, and resolves with what the client decodes. */
+async function startSender (
+  t: Test, schema: object, codec: object | undefined
+): Promise<(path: Path, value: unknown) => Promise<unknown>> {
+  let current: unknown
+  const { app, url } = await startServer(t, (app) => {
+    app.get('/', {
+      schema: { websocket: { send: schema } },
+      websocketOptions: { codec },
+      websocketHandler: {
+        init (_args: unknown, ws: any) {
+          ws.subscribe('broadcast')
+          return ws.ok({})
+        },
+        handleIn: (_message: unknown, _state: unknown, ws: any) => ws.push(current),
+        procedures: {
+          output: procedure.query({ output: schema, handler: () => current }),
+          stream: procedure.stream({ message: schema, async * handler () { yield current } }),
+          join: procedure.join({ message: schema, handler: (_, call) => call.subscribe('join') })
+        }
+      }
+    } as never)
+  })
+  const client = await connect(t, url('/'))
+  const send = (message: object): void =>
+    client.send(codec === undefined ? message : Buffer.from(encode(message)))
+  const next = async (): Promise<any> => {
+    const data = await client.next()
+    return typeof data === 'string' ? JSON.parse(data) : decode(data)
+  }
+  send({ $call: 'join', kind: 'join', ref: 0 })
+  await next()
+
+  let ref = 0
+  return async (path, value) => {
+    current = value
+    if (path === 'push') send({})
+    else if (path === 'output') send({ $call: path, ref: ++ref })
+    else if (path === 'stream') send({ $call: path, kind: 'stream', ref: ++ref })
+    else app.websock.broadcast(path, value as never)
+    const frame = await next()
+    // The reply that ends the stream.
+    if (path === 'stream') await next()
+    if (path === 'push' || path === 'broadcast') return frame
+    return path === 'output' ? frame.result : frame.$message
+  }
+}
+
+class Entity {
+  constructor (readonly field: unknown) {}
+}
+
+function randomValue (random: Random, depth = 0): unknown {
+  const kind = random(depth < 4 ? 7 : 2)
+  if (kind === 0) return pick(random, [0, 1.5, '', 'é"\n😀', true, null])
+  if (kind === 1) return new Date(random(2 ** 30) * 1999)
+  const children = Array.from({ length: 1 + random(3) }, () => randomValue(random, depth + 1))
+  if (kind === 2) return children
+  if (kind === 3) return new Entity(children)
+  if (kind === 4) return { toJSON: () => children }
+  const keys = ['id', '7', '0', '', '$dates']
+  const object = Object.fromEntries(children.map((child) => [pick(random, keys), child]))
+  return kind === 5 ? object : Object.setPrototypeOf(object, null)
+}
+
+const SCHEMAS = {
+  'typed()': typed(),
+  TypeBox: Type.Object({ data: Type.Any() }),
+  zod: z.object({ data: z.any() }),
+  valibot: v.object({ data: v.any() }),
+  ArkType: type({ data: 'unknown' })
+}
+
+/** Schemas that call `check`. */
+const CHECKING_SCHEMAS: Record<string, (check: () => boolean) => object> = {
+  zod: (check) => z.object({ id: z.number() }).refine(check),
+  valibot: (check) => v.pipe(v.object({ id: v.number() }), v.check(check)),
+  ArkType: (check) => type({ id: 'number' }).narrow(check)
+}
+
+for (const [format, codec] of Object.entries(CODECS)) {
+  for (const [library, schema] of Object.entries(SCHEMAS)) {
+    void t.test(`${library}, ${format}: every path delivers the same value`, async (t) => {
+      const send = await startSender(t, schema, codec)
+      const random = randomFrom(FUZZ_SEED)
+      const values = Array.from({ length: 25 }, () => ({ data: randomValue(random) }))
+      for (const path of PATHS) {
+        const received: unknown[] = []
+        for (const value of values) received.push(await send(path, value))
+        t.equal(JSON.stringify(received), JSON.stringify(values), `${path}, seed ${FUZZ_SEED}`)
+      }
+    })
+  }
+
+  // The serializer of a JSON Schema calls `toJSON` itself, after the check of lost values.
+  for (const library of ['typed()', 'zod', 'valibot', 'ArkType'] as const) {
+    void t.test(`${library}, ${format}: toJSON runs once on every path`, async (t) => {
+      const send = await startSender(t, SCHEMAS[library], codec)
+      for (const path of PATHS) {
+        let calls = 0
+        const value = { data: [new Date(0), { toJSON: () => ({ calls: ++calls }) }] }
+        const { data } = await send(path, value) as { data: unknown[] }
+        t.strictSame([data[1], calls], [{ calls: 1 }, 1], path)
+      }
+    })
+  }
+
+  for (const [library, buildSchema] of Object.entries(CHECKING_SCHEMAS)) {
+    void t.test(`${library}, ${format}: a check and a getter run once on every path`, async (t) => {
+      let checks = 0
+      const send = await startSender(t, buildSchema(() => ++checks > 0), codec)
+      for (const path of PATHS) {
+        let reads = 0
+        checks = 0
+        const received = await send(path, { get id () { return ++reads }, hidden: true })
+        // A broadcast has also been converted for other nodes.
+        const expected = path === 'broadcast' || path === 'join' ? 2 : 1
+        t.strictSame([received, reads, checks], [{ id: expected }, expected, 1], path)
+      }
+    })
+  }
+}
+
+for (const [name, data] of Object.entries({ any: Type.Any(), string: Type.String() })) {
+  void t.test(`a TypeBox join rejects a broadcast Buffer in its ${name} field`, async (t) => {
+    const message = Type.Object({ data })
+    const room = procedure.join({ message, handler: (_input, call) => call.subscribe('room') })
+    const { peer, websock, logs } = await start(t, { room })
+    await peer.enter('room', 1)
+    websock.broadcast('room', { data: Buffer.from([255]) })
+
+    t.strictSame(await peer.rest(), ['1 ended 500'])
+    t.match(logs[0]?.err?.message, 'JSON cannot hold the Uint8Array at data')
+  })
+}
