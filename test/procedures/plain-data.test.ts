@@ -4,8 +4,8 @@ import { FUZZ_SEED, pick, randomFrom, type Random } from '../helpers/random.ts'
 import { until } from '../helpers/until.ts'
 import { procedure, start } from './server.ts'
 
-/** Is written as `{}`, but is not plain data, so its frame takes the general path. */
-const NOT_PLAIN = { toJSON: () => ({}) }
+/** Is written as `{}`, but its JSON form has a `toJSON`, so its frame takes the general path. */
+const NOT_PLAIN = { toJSON: () => ({ toJSON: () => 1 }) }
 const DAY_MS = 86_400_000
 
 class Deadline extends Date {}
