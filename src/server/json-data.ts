@@ -27,6 +27,7 @@ export class JsonWalk {
    * they are, and the caller decides whether they can be sent, and words the error.
    */
   isComplete = true
+  hasEmptyObject = false
   /** What the last `convert` has found: 1 for a date, or the marks inside an array or object. */
   marks: 1 | MarkTree | undefined
   readonly #marksDates: boolean
@@ -91,7 +92,9 @@ export class JsonWalk {
   #convertObject (object: Fields, depth: number): Fields {
     let copy = object
     let tree: MarkTree | undefined
-    for (const key of Object.keys(object)) {
+    const keys = Object.keys(object)
+    if (keys.length === 0) this.hasEmptyObject = true
+    for (const key of keys) {
       if (!this.isComplete) break
       const field = object[key]
       if (field === undefined || isJsonPrimitive(field)) continue
