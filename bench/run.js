@@ -2,6 +2,7 @@
 
 const { stopAllChildren } = require('./harness/child')
 const { installPeers } = require('./harness/install')
+const { formatLayers } = require('./harness/layers')
 const { describeMachine, formatMachine } = require('./harness/machine')
 const { describeFailure } = require('./harness/missing-requirement')
 const { resolveOptions } = require('./harness/options')
@@ -49,8 +50,9 @@ async function main () {
     )
   }
   if (summary.length > 0) print(`\n${formatSummary(summary)}`)
-  const page = formatPage(tables)
-  if (page !== '') print(`\n${page}`)
+  for (const section of [formatLayers(tables), formatPage(tables)]) {
+    if (section !== '') print(`\n${section}`)
+  }
   const measured = tables.filter(({ rows }) => rows.length > 0)
   if (measured.length > 0) print(`\n${formatNoise(measured)}`)
   print(`${seconds} s${mode.quick ? ' with --quick: a smoke test, not a measurement' : ''}`)

@@ -29,6 +29,8 @@ const FULL = {
   receivers: [1000, 10_000],
   // What differs for the `app` workloads.
   app: { launches: 3, warmUpCpuMs: 1200, warmMs: 20, sliceMs: 200, connections: 5000 },
+  // Neighboring layers differ by little, so they take turns more often.
+  layers: { launches: 3, rounds: 10, warmUpCpuMs: 1000, warmMs: 10, sliceMs: 80 },
   drops: { clients: 3000, connectedMs: 15_000, offlineMs: 2000, warmUpMs: 20_000, sliceMs: 45_000 }
 }
 
@@ -44,6 +46,7 @@ const SHORT = {
   timerSliceMs: 2000,
   freshRounds: 1,
   app: { ...FULL.app, launches: 1, rounds: 3 },
+  layers: { ...FULL.layers, launches: 1 },
   // Long enough for every client to disconnect and recover once.
   drops: { ...FULL.drops, warmUpMs: 3000, sliceMs: 18_000 }
 }
@@ -112,7 +115,7 @@ function withLaunches (mode, given) {
   if (given === undefined) return mode
   if (!/^[1-9]\d*$/.test(given)) throw new Error(`--launches must be a positive integer: ${given}`)
   const launches = Number(given)
-  return { ...mode, launches, app: { ...mode.app, launches } }
+  return { ...mode, launches, app: { ...mode.app, launches }, layers: { ...mode.layers, launches } }
 }
 
 module.exports = { resolveOptions }

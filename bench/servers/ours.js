@@ -5,6 +5,7 @@ const { join } = require('node:path')
 const { SNAPSHOT_REQUEST, buildSnapshot, sayMessage } = require('../load/messages')
 const APP_TASKS = require('./app/ours')
 const { TIMER_INTERVAL_MS, readTrigger } = require('./by-hand')
+const LAYER_TASKS = require('./layers/ours')
 const JOIN_TASKS = require('./ours-joins')
 const REQUEST_TASKS = require('./ours-requests')
 const { Say, Type } = require('./schemas')
@@ -63,6 +64,7 @@ function createEngine (
 
 const TASKS = {
   ...APP_TASKS,
+  ...LAYER_TASKS,
   ...REQUEST_TASKS,
   ...JOIN_TASKS,
 

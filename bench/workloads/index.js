@@ -2,6 +2,7 @@
 
 module.exports = [
   ...require('./app'),
+  require('./layers'),
   require('./ping-pong'),
   require('./few'),
   require('./pipelined'),

@@ -11,6 +11,8 @@ const json = (value) => frame(JSON.stringify(value))
 const OUR_KINDS = { tokens: { kind: 'stream', window: WINDOW }, watch: { kind: 'join', since: '' } }
 /** The refs of this library's client have 15 digits. */
 const ourRef = (id) => `${1e14 + id}`
+/** Its queries and mutations are numbered. */
+const ourSequence = (id) => ({ sequence: `${ourRef(0)}:${String(id).padStart(9, '0')}` })
 const TRPC_METHODS = { tokens: 'subscription', watch: 'subscription', announce: 'mutation' }
 
 /**
@@ -24,7 +26,7 @@ const TRPC_METHODS = { tokens: 'subscription', watch: 'subscription', announce: 
 const PROTOCOLS = {
   ours: {
     calls: each((name, id, input) =>
-      json({ $call: name, ...OUR_KINDS[name], ref: ourRef(id), input })),
+      json({ $call: name, ...OUR_KINDS[name] ?? ourSequence(id), ref: ourRef(id), input })),
     leave: (id) => json({ $leave: ourRef(id) }),
     acknowledge: (id, count) => json({ $ack: ourRef(id), count }),
     started: '"topics":',
