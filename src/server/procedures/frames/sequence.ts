@@ -6,10 +6,14 @@ const INVALID_SEQUENCE = new Mismatch(
   'digits, _ or -, a colon, and a number of 1 to 15 digits'
 )
 
-/** Parses the `sequence` of a call. Returns undefined if the call has none. */
-export function readSequence (value: unknown): CallSequence | Mismatch | undefined {
+/** Checks the `sequence` of a call. Returns undefined if the call has none. */
+export function readSequence (value: unknown): string | Mismatch | undefined {
   if (value === undefined) return undefined
-  const match = typeof value === 'string' ? SEQUENCE_PATTERN.exec(value) : null
-  if (match === null) return INVALID_SEQUENCE
-  return { sender: match[1] as string, number: Number(match[2]) }
+  return typeof value === 'string' && SEQUENCE_PATTERN.test(value) ? value : INVALID_SEQUENCE
+}
+
+/** Parses a sequence that `readSequence` has accepted. */
+export function parseSequence (text: string): CallSequence {
+  const colonAt = text.indexOf(':')
+  return { sender: text.slice(0, colonAt), number: Number(text.slice(colonAt + 1)) }
 }
