@@ -48,7 +48,9 @@ export abstract class Holdings<Value> {
 
   /** Returns what a scope holds in this table. */
   heldBy (scope: Scope): Array<Holding<Value>> {
-    return [...scope.holdings].filter((held) => this.#contains(held))
+    const own: Array<Holding<Value>> = []
+    for (const held of scope.holdings) if (this.#contains(held)) own.push(held)
+    return own
   }
 
   /** Searches from both sides at once, because either the key or the scope can have thousands. */

@@ -37,10 +37,6 @@ export class Subscriptions extends Holdings<undefined> {
     return true
   }
 
-  topicsOf (scope: Scope): string[] {
-    return this.heldBy(scope).map(({ key }) => key)
-  }
-
   protected override onReleased ({ key: topic }: Holding<undefined>): void {
     if (this.has(topic)) return
     this.#total.subscriptionCount--

@@ -2,7 +2,7 @@ import type { ConnectionCore } from '../../connection/core.ts'
 import type { Scope } from '../../connection/scopes/scope.ts'
 import type { Subscriptions } from '../../connection/scopes/subscriptions.ts'
 import { FST_WEBSOCK_MESSAGES_MISSED } from '../../errors.ts'
-import { LeanMap, LeanSet } from '../../maps.ts'
+import { LeanSet } from '../../maps.ts'
 import type { Burst } from '../../transport/burst.ts'
 import { OpenResult } from '../../transport/open-result.ts'
 import type { PreparedMessage } from '../../transport/prepared-message.ts'
@@ -42,9 +42,9 @@ export class BufferedMessages {
   /** The joins whose handler has started, and that have no reply yet. */
   readonly #joining = new LeanSet<CallScope>()
   /** The joins whose clean end waits for their reply, or for buffered messages. */
-  readonly #finishing = new LeanSet<Scope>()
+  #finishing: Set<Scope> | undefined
   /** The joins whose messages count as their result. */
-  readonly #results = new LeanMap<Recipient, OpenResult>()
+  #results: Map<Recipient, OpenResult> | undefined
   #buffered: Buffered[] = []
   /** The messages above `maxBufferedBytes`. They count until the buffer is within that again. */
   #burst: Burst | undefined
@@ -66,7 +66,7 @@ export class BufferedMessages {
   buffer (message: PreparedMessage, to: Recipient): boolean {
     if (this.#blockersOf(to).length === 0) return false
     const bytes = Math.max(message.frame(undefined).length, MIN_BYTES_PER_MESSAGE)
-    if (this.#results.get(to)?.add(bytes) === true) {
+    if (this.#results?.get(to)?.add(bytes) === true) {
       this.#buffered.push({ message, to, bytes: 0 })
       return true
     }
@@ -92,7 +92,9 @@ export class BufferedMessages {
    * a callback in `SendQueue`, a join gets this only once. Returns false if it does not apply.
    */
   #openResult (to: Recipient): boolean {
-    if (typeof to === 'string' || !this.#joining.has(to) || this.#results.has(to)) return false
+    if (typeof to === 'string' || !this.#joining.has(to)) return false
+    this.#results ??= new Map()
+    if (this.#results.has(to)) return false
     const { maxBufferedBytes, slowPeer } = this.#connection.limits
     if (slowPeer === 'drop') return false
     this.#results.set(to, new OpenResult(maxBufferedBytes))
@@ -107,14 +109,14 @@ export class BufferedMessages {
   delaysEnd (join: CallScope): boolean {
     const mustWait =
       this.#joining.has(join) || this.#buffered.some(({ to }) => this.#isFor(join, to))
-    if (mustWait) this.#finishing.add(join)
+    if (mustWait) (this.#finishing ??= new Set()).add(join)
     return mustWait
   }
 
   /** Sends or discards what waited for a join, because that has got its reply or has ended. */
   release (join: CallScope): void {
     this.#joining.delete(join)
-    this.#results.delete(join)
+    this.#results?.delete(join)
     const all = this.#buffered
     const due: Buffered[] = []
     this.#buffered = []
@@ -133,7 +135,9 @@ export class BufferedMessages {
       this.#burst = undefined
     }
     for (const buffered of due) this.#send(buffered)
-    for (const each of this.#finishing.keys()) if (this.#finishing.delete(each)) each.finish()
+    const finishing = this.#finishing
+    if (finishing === undefined) return
+    for (const each of [...finishing]) if (finishing.delete(each)) each.finish()
   }
 
   #send ({ message, bytes }: Buffered): void {
