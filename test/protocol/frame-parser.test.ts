@@ -250,7 +250,7 @@ void t.test('GrowingBuffer never allocates more than the maximum length', async 
 
 void t.test('unmasks every length and alignment, and detects non-ASCII bytes', async (t) => {
   const key = [0x12, 0xfe, 0x80, 0x37]
-  for (const length of [0, 1, 2, 3, 4, 5, 7, 125, 255, 256, 257, 258, 259, 1000, 4099, 65_535]) {
+  for (const length of [0, 1, 2, 3, 4, 5, 7, 95, 96, 97, 98, 99, 125, 256, 1000, 4099, 65_535]) {
     for (let at = 0; at < 8; at++) {
       const plain = Buffer.from(Array.from({ length }, (_, i) => i % 128))
       // The bytes before and after must not change. The view does not begin where its memory

@@ -1,5 +1,5 @@
 /** From this length on, unmasking 32-bit words is faster despite the cost of creating a view. */
-const MIN_WORDWISE_BYTES = 256
+const MIN_WORDWISE_BYTES = 96
 
 /** Scratch space that converts four key bytes to a word in the byte order of this machine. */
 const maskBytes = new Uint8Array(4)
