@@ -45,7 +45,7 @@ async function measureLayers ({ load, mode }, { title, load: argument, hasRooms 
   const layers = LAYERS.filter(({ needsRooms }) => hasRooms || !needsRooms)
     .map((row) => ({ ...row, options: { ...row.options, scenario: argument.scenario } }))
   const watchRooms = ({ name, protocol }) =>
-    load.ask('watchRooms', { group: name, protocol, isShared: false })
+    load.ask('watchRooms', { group: name, protocol })
   return {
     name: `layers: ${title}`,
     title: `${title}, layer by layer: CPU time`,
