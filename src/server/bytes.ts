@@ -25,7 +25,7 @@ export function compact<Bytes extends Uint8Array> (bytes: Bytes): Bytes | Buffer
 
 /**
  * Copies a string. V8 represents a substring as a view of its source, so a short key that was cut
- * from a large message would keep that whole message in memory.
+ * from a large message, or from a URL with a credential, would keep all of that in memory.
  */
 export function copyString (text: string): string {
   return JSON.parse(JSON.stringify(text)) as string

@@ -1,5 +1,6 @@
 import { LOGIN_AGAIN, LOGIN_EXPIRED, UNAUTHORIZED } from '../../../wire/auth.ts'
 import { closeCodes } from '../../../wire/close-codes.ts'
+import { copyString } from '../../bytes.ts'
 import { FST_WEBSOCK_INVALID_LOGIN, FST_WEBSOCK_UNAUTHORIZED } from '../../errors.ts'
 import type { Claims, Verify } from '../../handler/login.ts'
 import type { Result } from '../../handler/result.ts'
@@ -138,7 +139,7 @@ export class Login {
   }
 
   #accept<C extends Claims> (claims: C): C {
-    this.#user = String(claims.sub)
+    this.#user = copyString(String(claims.sub))
     this.#connection.timers.expireAt(claims.exp * 1000, EXPIRY)
     return claims
   }

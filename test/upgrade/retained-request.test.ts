@@ -1,0 +1,76 @@
+import t from 'tap'
+import { topic, typed, type WebsocketInitContext, type WebsockOptions } from '../../src/index.ts'
+import { KIB, MIB, retainedBy } from '../helpers/memory.ts'
+import { connectRaw, handshake } from '../helpers/raw.ts'
+import { startServer } from '../helpers/server.ts'
+import { until } from '../helpers/until.ts'
+
+const CONNECTIONS = 32
+/** Large, so that one retained copy per connection adds up to 16 MiB. */
+const TOKEN = 't'.repeat(512 * KIB)
+const KEEP = { messages: 10, ms: 60_000 }
+
+interface Query { readonly user: string, readonly since: string }
+
+interface Case {
+  readonly parameter?: string
+  readonly headers?: (user: string) => Record<string, string>
+  readonly options?: WebsockOptions
+  readonly init?: (query: Query, ws: WebsocketInitContext) => unknown
+}
+
+const authenticate: Case['init'] = (_query, ws) =>
+  ws.authenticate((token) => ({ sub: token.slice(0, token.indexOf('.')), exp: Infinity }))
+
+// V8 represents a substring of 13 or more characters as a view of its source.
+const CASES: Record<string, Case> = {
+  receipts: { parameter: '&websock-handover=r' },
+  'receipts with the secret of the client': { parameter: '&websock-handover=281029984852459r' },
+  'a key of maxConnectionsPerKey': {
+    options: { maxConnectionsPerKey: { max: 1, key: ({ query }) => (query as Query).user } }
+  },
+  'ws.subscribe': { init: ({ user }, ws) => ws.subscribe(user) },
+  'ws.revokeOn': { init: ({ user }, ws) => ws.revokeOn(user) },
+  'ws.track': { init: ({ user }, ws) => ws.track(user, user, { user }) },
+  'the topic of ws.follow': { init: ({ user }, ws) => ws.follow(topic(user, { keep: KEEP })) },
+  'the position of ws.follow': {
+    init: ({ since }, ws) => ws.follow(topic('news', { keep: KEEP }), since)
+  },
+  'a login with `auth`': {
+    headers: (user) =>
+      ({ 'Sec-WebSocket-Protocol': `websock-user.${user}, websock-token.${user}.${TOKEN}` }),
+    init: authenticate
+  },
+  'a login with a bearer token': {
+    headers: (user) => ({ Authorization: `Bearer ${user}.${TOKEN}` }),
+    init: authenticate
+  }
+}
+
+for (const [name, { parameter = '', headers, options = {}, init }] of Object.entries(CASES)) {
+  void t.test(`an open connection retains neither its URL nor a header: ${name}`, async (t) => {
+    let opened = 0
+    const { app, port } = await startServer(t, (app) => app.get('/', {
+      schema: { websocket: { send: typed() } },
+      websocketHandler: {
+        async init ({ query }, ws) {
+          await init?.(query as Query, ws)
+          opened++
+        }
+      }
+    }), { websock: options, fastify: { http: { maxHeaderSize: 2 * MIB } } as {}, level: 'warn' })
+    const since = await app.websock.broadcast(topic('news', { keep: KEEP }), {})
+
+    const bytes = await retainedBy(async () => {
+      for (let index = 0; index < CONNECTIONS; index++) {
+        const user = `user-with-a-long-name-${index}`
+        const path = `/?user=${user}&since=${since}&token=${TOKEN}${parameter}`
+        const client = await connectRaw(t, port)
+        client.write(handshake(path, headers?.(user)))
+        await until(() => opened > index)
+      }
+    })
+    t.equal(app.websock.connections.size, CONNECTIONS)
+    t.ok(bytes < CONNECTIONS * TOKEN.length / 2, `${Math.round(bytes / KIB)} KiB`)
+  })
+}
