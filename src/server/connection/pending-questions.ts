@@ -18,7 +18,7 @@ export interface QuestionsOwner extends ConnectionCore {
 export class PendingQuestions {
   readonly #connection: QuestionsOwner
   readonly #questions: Questions
-  readonly #prefix: string
+  #cachedPrefix: string | undefined
   /**
    * Whether correlation ids appear verbatim in text frames, so that a substring search can rule out
    * a response. Otherwise every frame must be decoded.
@@ -37,8 +37,10 @@ export class PendingQuestions {
   constructor (connection: QuestionsOwner) {
     this.#connection = connection
     this.#questions = new Questions(connection.io.loop)
-    this.#prefix = prefixOf(connection.id)
   }
+
+  /** Lazy, like the error of `end`, because a shutdown creates this for every connection. */
+  get #prefix (): string { return (this.#cachedPrefix ??= prefixOf(this.#connection.id)) }
 
   /** The number of requests without a response. */
   get waiting (): number { return this.#questions.size }
@@ -98,9 +100,8 @@ export class PendingQuestions {
 
   /** Rejects all pending and future requests, because the connection is closing. */
   end (): void {
-    const error = this.#getClosedError()
     this.#hasEnded = true
-    this.#questions.end(() => { throw error })
+    this.#questions.end(() => { throw this.#getClosedError() })
   }
 
   #getClosedError (): Error {
