@@ -1,13 +1,12 @@
-import AjvCompiler from '@fastify/ajv-compiler'
 import type { FastifyInstance, FastifySchemaCompiler } from 'fastify'
 import type { ValidateFunction } from '../../schemas/compilers.ts'
 import type { SchemaObject } from '../../schemas/json-schema/subschemas.ts'
 import { addLimits } from './ajv-limits.ts'
 import { AppKeywords, type Ajv } from './app-keywords.ts'
 import type { AjvOptions, CompilerOptions } from './compiler-options.ts'
+import { createAjvPool, type AjvPool } from './default-compilers.ts'
 
 export type ValidatorCompiler = FastifySchemaCompiler<object>
-type AjvPool = ReturnType<typeof AjvCompiler>
 
 /** One pool per app. It returns the same Ajv for contexts that have the same shared schemas. */
 const pools = new WeakMap<CompilerOptions, AjvPool>()
@@ -21,7 +20,7 @@ const delegatingCompilers = {
 export function getStrictCompiler (
   instance: FastifyInstance, options: CompilerOptions
 ): ValidatorCompiler {
-  const pool = pools.get(options) ?? AjvCompiler()
+  const pool = pools.get(options) ?? createAjvPool()
   pools.set(options, pool)
   const compiler = strictCompilers.get(instance) ?? createCompiler(pool, instance, options.ajv)
   strictCompilers.set(instance, compiler)
@@ -40,7 +39,7 @@ export function getDelegatingCompiler (
   const known = delegatingCompilers[purpose].get(instance)
   if (known !== undefined) return known
   let keywords: AppKeywords | undefined
-  const compile = createCompiler(AjvCompiler(), instance, {
+  const compile = createCompiler(createAjvPool(), instance, {
     onCreate (ajv) { keywords = new AppKeywords(ajv, compileWithApp) }
   })
   for (const shared of Object.values(instance.getSchemas())) {

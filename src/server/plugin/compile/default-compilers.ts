@@ -1,0 +1,17 @@
+import type AjvCompiler from '@fastify/ajv-compiler'
+import type SerializerCompiler from '@fastify/fast-json-stringify-compiler'
+
+/*
+ * Fastify's default compilers have over 100 modules, and Fastify does not load them for an app with
+ * a `compilersFactory`. They are loaded here when a schema needs them, which happens at startup.
+ */
+
+export type AjvPool = ReturnType<typeof AjvCompiler>
+
+export function createAjvPool (): AjvPool {
+  return (require('@fastify/ajv-compiler') as typeof AjvCompiler)()
+}
+
+export function createSerializerFactory (): ReturnType<typeof SerializerCompiler> {
+  return (require('@fastify/fast-json-stringify-compiler') as typeof SerializerCompiler)()
+}
