@@ -16,7 +16,7 @@ interface Case {
   readonly parameter?: string
   readonly headers?: (user: string) => Record<string, string>
   readonly options?: WebsockOptions
-  readonly init?: (query: Query, ws: WebsocketInitContext) => unknown
+  readonly init?: (query: Query, ws: WebsocketInitContext<unknown, never>) => unknown
 }
 
 const authenticate: Case['init'] = (_query, ws) =>
