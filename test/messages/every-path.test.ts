@@ -5,7 +5,7 @@ import t, { type Test } from 'tap'
 import { Type } from 'typebox'
 import * as v from 'valibot'
 import { z } from 'zod'
-import { typed } from '../../src/index.ts'
+import { pingFrame, typed } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'
 import { FUZZ_SEED, pick, randomFrom, type Random } from '../helpers/random.ts'
 import { startServer } from '../helpers/server.ts'
@@ -140,15 +140,42 @@ for (const [format, codec] of Object.entries(CODECS)) {
   }
 }
 
-for (const [name, data] of Object.entries({ any: Type.Any(), string: Type.String() })) {
-  void t.test(`a TypeBox join rejects a broadcast Buffer in its ${name} field`, async (t) => {
-    const message = Type.Object({ data })
-    const room = procedure.join({ message, handler: (_input, call) => call.subscribe('room') })
-    const { peer, websock, logs } = await start(t, { room })
-    await peer.enter('room', 1)
-    websock.broadcast('room', { data: Buffer.from([255]) })
+/** Sends a value as a result, a stream message and a broadcast to a join. */
+async function sendFromProcedures (t: Test, schema: object, value: unknown) {
+  const { peer, websock, logs } = await start(t, {
+    output: procedure.query({ output: schema, handler: () => value }),
+    stream: procedure.stream({ message: schema, async * handler () { yield value } }),
+    join: procedure.join({ message: schema, handler: (_input, call) => call.subscribe('room') })
+  })
+  await peer.enter('join', 'join')
+  const output = await peer.ask('output')
+  websock.broadcast('room', value as never)
+  const join = await peer.next()
+  peer.stream('stream', 'stream')
+  return { frames: [output, join, await peer.next()], logs }
+}
 
-    t.strictSame(await peer.rest(), ['1 ended 500'])
+const BYTES_FIELDS = {
+  any: Type.Any(),
+  string: Type.String(),
+  object: Type.Object({ name: Type.Optional(Type.String()) }),
+  'object with a field that a Buffer has': Type.Object({ offset: Type.Optional(Type.Number()) }),
+  union: Type.Union([Type.String(), Type.Object({ name: Type.String() })])
+}
+
+for (const [name, data] of Object.entries(BYTES_FIELDS)) {
+  void t.test(`TypeBox procedures reject a Buffer in a field of the type ${name}`, async (t) => {
+    const value = { data: Buffer.of(255) }
+    const { frames, logs } = await sendFromProcedures(t, Type.Object({ data }), value)
+
+    t.strictSame(frames.map(({ error }) => error?.statusCode), [500, 500, 500])
     t.match(logs[0]?.err?.message, 'JSON cannot hold the Uint8Array at data')
   })
 }
+
+void t.test('TypeBox procedures do not write the payload of a ping into a frame', async (t) => {
+  const schema = Type.Object({ text: Type.String() })
+  const { frames } = await sendFromProcedures(t, schema, pingFrame('{"hidden":1}'))
+
+  t.strictSame(frames.map(({ error }) => error?.statusCode), [500, 500, 500])
+})

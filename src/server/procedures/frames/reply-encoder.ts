@@ -1,11 +1,13 @@
 import type { OutgoingFrame } from '../../../wire/frame.ts'
 import type { JoinFields } from '../../../wire/join.ts'
 import type { RequestRef } from '../../../wire/reply.ts'
+import { classOf } from '../../../wire/values.ts'
 import type { EncodeError } from '../compiled.ts'
 import { FST_WEBSOCK_UNSENDABLE } from '../../errors.ts'
 import { messageOf } from '../../foreign-value.ts'
+import { LostValue, rejectLoss } from '../../lost-values.ts'
 import { buildCheck, Mismatch } from '../../schemas/check.ts'
-import { buildEncode, type EncodeOptions } from '../../messages/encode.ts'
+import { buildEncode, buildEncodeMessage, type EncodeOptions } from '../../messages/encode.ts'
 import { buildStrip } from '../../schemas/strip.ts'
 import { TypeToken } from '../../schemas/typed.ts'
 
@@ -46,10 +48,10 @@ export function buildEncodeResult (schema: object, name: string, options: Option
 
 /** The schema's serializer writes the value, and the envelope is written around that string. */
 function buildEncodeJson (schema: object, options: Options): EncodeResult {
-  const encode = buildEncode({ ...options, schema })
+  const serialize = buildSerializeValue(schema, options)
   return (ref, value, joined) => {
     const joinFields = joined === undefined ? '' : `,${JSON.stringify(joined).slice(1, -1)}`
-    const result = String(encode(value).data)
+    const result = serialize(value)
     return { opcode: 'text', data: `{"$reply":${refToJson(ref)}${joinFields},"result":${result}}` }
   }
 }
@@ -61,6 +63,18 @@ export function encodeEmptyReply (ref: RequestRef, joined: JoinFields | undefine
     ? { $reply: ref }
     : { $reply: ref, topics: joined.topics, recovered: joined.recovered, position: joined.position }
   return { opcode: 'text', data: JSON.stringify(reply) }
+}
+
+/** Compiles a JSON Schema into the function that writes a result or a message as JSON. */
+export function buildSerializeValue (schema: object, options: Options): (value: unknown) => string {
+  const encode = buildEncodeMessage({ ...options, schema, checkValue: rejectLossOrBytes })
+  return (value) => String(encode(value).data)
+}
+
+/** The serializer would write a `Buffer` as an object or as text. `markDates` rejects it too. */
+function rejectLossOrBytes (value: unknown): void {
+  if (ArrayBuffer.isView(value)) throw new LostValue(classOf(value), value)
+  rejectLoss(value)
 }
 
 const PLAIN_REF = /^[\w.:-]*$/
