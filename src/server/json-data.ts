@@ -23,14 +23,16 @@ const SPECIAL_CLASSES = new Set(['Date', 'Map', 'Set', 'ArrayBuffer'])
  */
 export class JsonWalk {
   /**
-   * False once it has met a value that JSON may lose. It leaves that value and all later ones as
-   * they are, and the caller decides whether they can be sent, and words the error.
+   * False once it has met a value that JSON may lose. It leaves such a value as it is, and the
+   * caller decides whether it can be sent, and words the error.
    */
   isComplete = true
   hasEmptyObject = false
   /** What the last `convert` has found: 1 for a date, or the marks inside an array or object. */
   marks: 1 | MarkTree | undefined
   readonly #marksDates: boolean
+  /** Ends the walk, which would take exponential time in a cycle. */
+  #isTooDeep = false
 
   /** @param marksDates True to collect the `marks` that `markDates` would put in `$dates`. */
   constructor (marksDates = false) {
@@ -40,23 +42,22 @@ export class JsonWalk {
   /** Returns a value that `JSON.stringify` writes exactly like the given one. */
   convert (value: unknown, key: Key = '', depth = 0): unknown {
     this.marks = undefined
-    if (!isObject(value)) return isJsonPrimitive(value) ? value : this.#stopAt(value)
-    if (depth > MAX_DEPTH) return this.#stopAt(value)
+    if (!isObject(value)) return isJsonPrimitive(value) ? value : this.#skip(value)
+    if (depth > MAX_DEPTH) this.#isTooDeep = true
+    if (this.#isTooDeep) return this.#skip(value)
     const prototype: unknown = Object.getPrototypeOf(value)
-    if (prototype === Date.prototype) return this.#convertDate(value) ?? this.#stopAt(value)
+    if (prototype === Date.prototype) return this.#convertDate(value) ?? this.#skip(value)
     const { toJSON } = value
     if (typeof toJSON === 'function') {
-      if (isSpecial(value)) return this.#stopAt(value)
+      if (isSpecial(value)) return this.#skip(value)
       return this.#convertJsonForm(toJSON.call(value, String(key)), depth)
     }
-    if (Array.isArray(value)) {
-      return prototype === Array.prototype ? this.#convertArray(value, depth) : this.#stopAt(value)
-    }
+    if (Array.isArray(value)) return this.#convertArray(value, depth)
     const hasOnlyFields = prototype === Object.prototype || classOf(value) === 'Object'
-    return hasOnlyFields ? this.#convertObject(value, depth) : this.#stopAt(value)
+    return hasOnlyFields ? this.#convertObject(value, depth) : this.#skip(value)
   }
 
-  #stopAt (value: unknown): unknown {
+  #skip (value: unknown): unknown {
     this.isComplete = false
     return value
   }
@@ -70,18 +71,18 @@ export class JsonWalk {
   #convertJsonForm (json: unknown, depth: number): unknown {
     const isFinal = isObject(json) ? typeof json.toJSON !== 'function' : isJsonPrimitive(json)
     // `JSON.stringify` does not apply the `toJSON` of a result, so that needs a stand-in.
-    return isFinal ? this.convert(json, '', depth) : this.#stopAt({ toJSON: () => json })
+    return isFinal ? this.convert(json, '', depth) : this.#skip({ toJSON: () => json })
   }
 
   #convertArray (items: unknown[], depth: number): unknown[] {
     let copy = items
     let tree: MarkTree | undefined
-    for (let i = 0; i < items.length && this.isComplete; i++) {
+    for (let i = 0; i < items.length; i++) {
       const item = items[i]
       if (typeof item === 'string' || Number.isFinite(item)) continue
       const converted = this.convert(item, i, depth + 1)
       if (Object.is(converted, item)) continue
-      if (copy === items) copy = items.slice()
+      if (copy === items) copy = [...items]
       copy[i] = converted
       if (this.marks !== undefined) (tree ??= {})[i] = this.marks
     }
@@ -95,7 +96,6 @@ export class JsonWalk {
     const keys = Object.keys(object)
     if (keys.length === 0) this.hasEmptyObject = true
     for (const key of keys) {
-      if (!this.isComplete) break
       const field = object[key]
       if (field === undefined || isJsonPrimitive(field)) continue
       const converted = this.convert(field, key, depth + 1)

@@ -1,4 +1,5 @@
 // A value arrives the same, and costs the same callbacks, on whichever path the server sends it.
+import { runInNewContext } from 'node:vm'
 import { decode, encode } from '@msgpack/msgpack'
 import { type } from 'arktype'
 import t, { type Test } from 'tap'
@@ -138,6 +139,30 @@ for (const [format, codec] of Object.entries(CODECS)) {
       }
     })
   }
+}
+
+class Rows extends Array<unknown> {}
+
+/** JSON holds these, although they are not plain data. */
+const UNUSUAL_VALUES = {
+  'a date of another realm': runInNewContext('new Date(1)'),
+  'a subclass of Date': new (class extends Date {})(1),
+  'a boxed string': Object('boxed')
+}
+
+for (const library of ['typed()', 'zod'] as const) {
+  void t.test(`${library}: toJSON runs once beside a value that is not plain data`, async (t) => {
+    const send = await startSender(t, SCHEMAS[library], undefined)
+    for (const path of PATHS) {
+      for (const [name, unusual] of Object.entries(UNUSUAL_VALUES)) {
+        let calls = 0
+        const counted = { toJSON: () => ++calls }
+        const received = await send(path, { data: [counted, unusual, Rows.of(counted)] })
+        const data = [1, JSON.parse(JSON.stringify(unusual)), [2]]
+        t.strictSame([received, calls], [{ data }, 2], `${path}, ${name}`)
+      }
+    }
+  })
 }
 
 /** Sends a value as a result, a stream message and a broadcast to a join. */

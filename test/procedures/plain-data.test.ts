@@ -4,8 +4,8 @@ import { FUZZ_SEED, pick, randomFrom, type Random } from '../helpers/random.ts'
 import { until } from '../helpers/until.ts'
 import { procedure, start } from './server.ts'
 
-/** Is written as `{}`, but its JSON form has a `toJSON`, so its frame takes the general path. */
-const NOT_PLAIN = { toJSON: () => ({ toJSON: () => 1 }) }
+/** Ends the fast walk, so that all values after it take the general path. */
+const TOO_DEEP = Array.from({ length: 70 }).reduce((inner) => [inner], 'deep')
 const DAY_MS = 86_400_000
 
 class Deadline extends Date {}
@@ -97,7 +97,7 @@ void t.test('plain data has the same bytes and errors as on the general path', a
   const general: string[] = []
   for (const value of values) {
     fast.push(await send([{}, value]))
-    general.push(await send([NOT_PLAIN, value]))
+    general.push((await send([TOO_DEEP, value])).replace(JSON.stringify(TOO_DEEP), '{}'))
   }
 
   t.strictSame(fast, general)
