@@ -11,6 +11,9 @@ type Key = string | number
 /** Deeper values, and so cycles, are left to the caller, which reports them. */
 const MAX_DEPTH = 64
 
+/** From this number of keys on, V8 usually stores an object as a hash table. */
+const MANY_KEYS = 128
+
 /** `markDates` has its own rules for these, even if they have a `toJSON`. */
 const SPECIAL_CLASSES = new Set(['Date', 'Map', 'Set', 'ArrayBuffer'])
 
@@ -100,7 +103,7 @@ export class JsonWalk {
       if (field === undefined || isJsonPrimitive(field)) continue
       const converted = this.convert(field, key, depth + 1)
       if (Object.is(converted, field)) continue
-      if (copy === object) copy = copyFields(object)
+      if (copy === object) copy = copyObject(object, keys)
       copy[key] = converted
       if (this.marks !== undefined && key !== '__proto__') (tree ??= {})[key] = this.marks
     }
@@ -108,6 +111,14 @@ export class JsonWalk {
     this.marks = tree
     return copy
   }
+}
+
+/** The spread of a hash table would take three times as long as its encoding. */
+function copyObject (object: Fields, keys: readonly string[]): Fields {
+  if (keys.length < MANY_KEYS) return copyFields(object)
+  const table = Object.create(null) as Fields
+  for (const key of keys) table[key] = object[key]
+  return table
 }
 
 function isJsonPrimitive (value: unknown): boolean {
