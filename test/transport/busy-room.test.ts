@@ -4,6 +4,7 @@ import t from 'tap'
 import type { WebsocketContext, WebsocketOptions } from '../../src/index.ts'
 import { FUZZ_SEED, pick, randomFrom } from '../helpers/random.ts'
 import { openRaw, text, wire, type RawClient } from '../helpers/raw.ts'
+import { startServerProcess } from '../helpers/server-process.ts'
 import { startRoute, type Teardown } from '../helpers/server.ts'
 
 interface Member {
@@ -96,6 +97,22 @@ for (const [name, end] of Object.entries(ENDINGS)) {
     t.equal(wire(client)[0], 'text last words')
   })
 }
+
+void t.test('a broadcast is written if the process exits in the same turn', async (t) => {
+  const server = await startServerProcess(t, 'exiting-server.js')
+  const client = await openRaw(t, server.port)
+  server.child.send('exit')
+  await client.ended
+  t.strictSame(wire(client), ['text last words'])
+})
+
+void t.test('all apps share one exit listener, and remove it when they close', async (t) => {
+  const before = process.listenerCount('exit')
+  const rooms = [await openRoom(t, 0), await openRoom(t, 0)]
+  t.equal(process.listenerCount('exit'), before + 1)
+  for (const { app } of rooms) await app.close()
+  t.equal(process.listenerCount('exit'), before)
+})
 
 void t.test('broadcasts, sends and closes keep their order across ticks and turns', async (t) => {
   const random = randomFrom(FUZZ_SEED)
