@@ -13,7 +13,9 @@ async function main () {
   const app = Fastify()
   await app.register(websock)
   await app.register(asyncapi, { routePrefix: '/docs' })
-  app.get('/', { websocketHandler: {} })
+  // The compilers of these schemas are loaded on demand.
+  const websocket = { receive: { type: 'string' }, send: { type: 'string' } }
+  app.get('/', { schema: { websocket }, websocketHandler: { handleIn () {} } })
   const statuses = []
   for (const url of ['/', '/docs/', '/docs/main.mjs', '/docs/json']) {
     statuses.push((await app.inject(url)).statusCode)

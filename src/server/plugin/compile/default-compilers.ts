@@ -3,7 +3,8 @@ import type SerializerCompiler from '@fastify/fast-json-stringify-compiler'
 
 /*
  * Fastify's default compilers have over 100 modules, and Fastify does not load them for an app with
- * a `compilersFactory`. They are loaded here when a schema needs them, which happens at startup.
+ * a `compilersFactory`. They are loaded here when a schema needs them. That happens at startup,
+ * except for the few checks and serializers that are themselves compiled on first use.
  */
 
 export type AjvPool = ReturnType<typeof AjvCompiler>
