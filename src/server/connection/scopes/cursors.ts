@@ -1,3 +1,4 @@
+import { copyString } from '../../bytes.ts'
 import {
   FST_WEBSOCK_KEPT_TOPIC, FST_WEBSOCK_LIMIT_REACHED, FST_WEBSOCK_TOO_MANY_JOINS
 } from '../../errors.ts'
@@ -46,7 +47,7 @@ export class Cursors extends Holdings<Following> {
     }
     const cursor = route.topics.follow(topic, follower, tag)
     this.find(scope, name)?.release()
-    this.add(scope, name, { cursor, tag })
+    this.add(scope, copyString(name), { cursor, tag })
     return cursor
   }
 

@@ -1,3 +1,4 @@
+import { copyString } from '../../bytes.ts'
 import type { Topics } from '../../connection/ports.ts'
 import { Holdings, type Holding } from '../../connection/scopes/holdings.ts'
 import type { Scope } from '../../connection/scopes/scope.ts'
@@ -27,8 +28,9 @@ export class Listeners extends Holdings<TopicListener<never>> {
       const callback = listener[name]?.bind(listener)
       if (callback !== undefined) own[name] = callback
     }
-    this.#topics.listen(topic, own)
-    this.add(scope, topic, own)
+    const ownTopic = copyString(topic)
+    this.#topics.listen(ownTopic, own)
+    this.add(scope, ownTopic, own)
   }
 
   protected override onReleased ({ key: topic, value }: Holding<TopicListener<never>>): void {

@@ -1,3 +1,4 @@
+import { copyString } from '../../bytes.ts'
 import { MAX_TOPIC_LENGTH } from '../../handler/topic.ts'
 import { setNewest } from '../../maps.ts'
 
@@ -21,7 +22,7 @@ export class RecentRevocations {
       const [oldest = 0] = this.#revokedAt.values()
       this.addUnknown(oldest)
     }
-    setNewest(this.#revokedAt, topic, performance.now(), MAX_TOPICS)
+    setNewest(this.#revokedAt, copyString(topic), performance.now(), MAX_TOPICS)
   }
 
   addUnknown (until: number): void { this.#unknownUntil = Math.max(this.#unknownUntil, until) }
