@@ -1,7 +1,7 @@
 import { isDate } from 'node:util/types'
 import type { MarkTree } from '../wire/dates.ts'
 import { compactIntegerKeys, copyFields } from '../wire/integer-keys.ts'
-import { isObject } from '../wire/objects.ts'
+import { copyItems, isObject } from '../wire/objects.ts'
 import { classOf } from '../wire/values.ts'
 import { formatDate, hasBuiltInJson } from './iso-date.ts'
 
@@ -85,7 +85,7 @@ export class JsonWalk {
       if (typeof item === 'string' || Number.isFinite(item)) continue
       const converted = this.convert(item, i, depth + 1)
       if (Object.is(converted, item)) continue
-      if (copy === items) copy = [...items]
+      if (copy === items) copy = copyItems(items)
       copy[i] = converted
       if (this.marks !== undefined) (tree ??= {})[i] = this.marks
     }

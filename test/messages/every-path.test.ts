@@ -165,6 +165,23 @@ for (const library of ['typed()', 'zod'] as const) {
   })
 }
 
+/** Iterates from the top, which `JSON.stringify` ignores. */
+class Stack extends Array<unknown> {
+  override [Symbol.iterator] () { return Array.from(this.values()).reverse().values() }
+}
+
+for (const [format, codec] of Object.entries(CODECS)) {
+  for (const [library, schema] of Object.entries(SCHEMAS)) {
+    void t.test(`${format}, ${library}: the iterator of an array is ignored`, async (t) => {
+      const send = await startSender(t, schema, codec)
+      for (const path of PATHS) {
+        const received = await send(path, { data: Stack.of<unknown>({ toJSON: () => 1 }, 2, 3) })
+        t.strictSame(received, { data: [1, 2, 3] }, path)
+      }
+    })
+  }
+}
+
 /** Sends a value as a result, a stream message and a broadcast to a join. */
 async function sendFromProcedures (t: Test, schema: object, value: unknown) {
   const { peer, websock, logs } = await start(t, {
