@@ -182,6 +182,13 @@ for (const [format, codec] of Object.entries(CODECS)) {
   }
 }
 
+void t.test('ArkType: the iterator of a declared array is ignored', async (t) => {
+  const send = await startSender(t, type({ data: 'number[]' }), undefined)
+  for (const path of PATHS) {
+    t.strictSame(await send(path, { data: Stack.of(1, 2, 3) }), { data: [1, 2, 3] }, path)
+  }
+})
+
 /** Sends a value as a result, a stream message and a broadcast to a join. */
 async function sendFromProcedures (t: Test, schema: object, value: unknown) {
   const { peer, websock, logs } = await start(t, {

@@ -1,5 +1,5 @@
 import { copyFields } from '../../../wire/integer-keys.ts'
-import { isObject } from '../../../wire/objects.ts'
+import { copyItems, isObject } from '../../../wire/objects.ts'
 import { lossOf } from '../../../wire/values.ts'
 import { isAsyncFunction, isPlainObject, toJson } from '../../foreign-value.ts'
 import { getOrAdd } from '../../maps.ts'
@@ -148,7 +148,7 @@ class Place {
 
   /** `Array.from` with a callback takes ten times as long. */
   #flattenItems (items: readonly unknown[], copies: { integerKeyBytes: number }): unknown[] {
-    const copy = [...items]
+    const copy = copyItems(items)
     if (this.#structures.length === 0) return copy
     for (let i = 0; i < copy.length; i++) copy[i] = this.flatten(copy[i], copies)
     return copy
