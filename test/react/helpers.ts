@@ -18,7 +18,7 @@ const ownerDocument = { addEventListener () {}, defaultView: window }
 
 /** Returns esbuild's `alias` option for a version of React. */
 export function aliasOf (version: number): Record<string, string> {
-  return version === 18 ? {} : { react: `react${version}`, 'react-dom': `react-dom${version}` }
+  return version === 19 ? {} : { react: `react${version}`, 'react-dom': `react-dom${version}` }
 }
 
 /** Loads the development build of this version of React, and the libraries that use it. */
