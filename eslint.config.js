@@ -1,7 +1,7 @@
 'use strict'
 
-const neostandard = require('neostandard')
-const { plugins } = neostandard
+const { globalIgnores } = require('eslint/config')
+const { neostandard, plugins } = require('neostandard')
 
 /** tap's assertions that ignore whatever their pattern, the second argument, leaves out. */
 const PARTIAL_MATCH = /^((match|has|notMatch|notHas)(Strict)?|resolveMatch|throws|rejects)$/
@@ -11,21 +11,19 @@ const TEST_OPTIONS =
   'CallExpression[callee.property.name="test"][arguments.length=3] > .arguments:nth-child(2)'
 
 module.exports = [
-  ...neostandard({
-    ts: true,
-    ignores: [
-      'dist/**',
-      'docs/.vitepress/{dist,cache}/**',
-      'example/dist/**',
-      '.tap/**',
-      'coverage/**',
-      'test/types/mistakes/**',
-      // Tests create these, possibly while lint is running.
-      '.docs-*/**',
-      'recipe-*/**',
-      'test/fixtures/runner-*/**'
-    ]
-  }),
+  globalIgnores([
+    'dist/**',
+    'docs/.vitepress/{dist,cache}/**',
+    'example/dist/**',
+    '.tap/**',
+    'coverage/**',
+    'test/types/mistakes/**',
+    // Tests create these, possibly while lint is running.
+    '.docs-*/**',
+    'recipe-*/**',
+    'test/fixtures/runner-*/**'
+  ]),
+  ...neostandard({ ts: true }),
   {
     files: ['example/pages/*.js', 'src/asyncapi/page/*.mjs'],
     languageOptions: { globals: require('globals').browser }

@@ -5,7 +5,7 @@ updates:
     directories: [/, /docs, /test/example/clients]
     schedule:
       interval: monthly
-    # The ranges in package.json state what users may install, and some are pinned for Node 20.
+    # The ranges in package.json state what users may install.
     versioning-strategy: lockfile-only
     commit-message:
       prefix: chore(deps)

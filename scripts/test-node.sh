@@ -1,11 +1,8 @@
 #!/usr/bin/env bash
-# Runs `npm test` on each given version of Node: `npm run test:node -- 22 24 26.1.0`.
-# A major version that .ci/versions pins stands for that version. Node comes from conda-forge if
-# micromamba is installed, and otherwise from the npm registry.
+# Runs `npm test` on each given version of Node: `npm run test:node -- 26.0.0 26.10.0`.
+# Node comes from conda-forge if micromamba is installed, and otherwise from the npm registry.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-# shellcheck source=.ci/versions
-source .ci/versions
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 
@@ -21,8 +18,7 @@ install_node () {
 
 status=0
 for version in "$@"; do
-  pinned="NODE_${version//[^0-9]/_}"
-  program=$(install_node "${!pinned:-$version}" "$folder/$version")
+  program=$(install_node "$version" "$folder/$version")
   # Only `node` goes on the PATH, not the other programs that were installed with it.
   ln -sf "$program" "$folder/node"
   echo "# Node $("$folder/node" --version)"

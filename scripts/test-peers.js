@@ -23,12 +23,7 @@ const pins = parseEnv(readFileSync(join(root, '.ci/versions'), 'utf8'))
 const lowest = /\d+\.\d+\.\d+/.exec(peerDependencies.fastify)[0]
 const newest = /\d+\.\d+\.\d+-[\w.]+/.exec(peerDependencies.fastify)[0]
 const LOWEST = { fastify: lowest, typebox: pins.TYPEBOX_1 }
-const SETS = [
-  LOWEST,
-  { fastify: '5', typebox: '1' },
-  // Fastify 6 needs Node 22.
-  ...(Number(process.versions.node.split('.')[0]) >= 22 ? [{ fastify: newest, typebox: '1' }] : [])
-]
+const SETS = [LOWEST, { fastify: '5', typebox: '1' }, { fastify: newest, typebox: '1' }]
 
 const OLDER_LOWEST = {
   fastify: lowest,
@@ -79,12 +74,11 @@ import websock from 'fastify-websock'
 import { connect } from 'fastify-websock/testing'
 import { Type } from 'typebox'
 ${BODY}`,
-  // TypeBox is published only as an ES module.
   'server.cjs': `const Fastify = require('fastify')
 const websock = require('fastify-websock')
 const { connect } = require('fastify-websock/testing')
-let Type
-${BODY.replace('const app =', "({ Type } = await import('typebox'))\n  const app =")}`
+const { Type } = require('typebox')
+${BODY}`
 }
 
 const folder = mkdtempSync(join(tmpdir(), 'fastify-websock-peers-'))

@@ -17,7 +17,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [lint, types, peers, long, released, test, node-22, node-24, node-26]
+        suite: [lint, types, peers, long, released, test, oldest-node]
     uses: ./.github/workflows/suite.yml
     with:
       suite: ${{ matrix.suite }}
@@ -35,7 +35,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
+          node-version: 26
           cache: npm
       - run: npm ci
       - run: npm test

@@ -42,7 +42,7 @@ export class RawClient {
   #needed = 1
 
   constructor (readonly socket: Socket) {
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       this.size += chunk.length
       this.#restBytes += chunk.length
       this.#chunks.push(chunk)

@@ -172,7 +172,7 @@ function declareRoute (app: App, setup: Setup, step: Step, options: object): () 
 /** Returns the open spans of a tracer that follows Fastify's documentation. */
 function trace (t: Test, events: string[] = []): Set<unknown> {
   const spans = new Set<unknown>()
-  const channel = tracingChannel<unknown, { async: boolean }>('fastify.request.handler')
+  const channel = tracingChannel<{ async: boolean }>('fastify.request.handler')
   const subscribers = {
     start (span: object) {
       events.push('start')
