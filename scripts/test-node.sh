@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs `npm test` on each given version of Node: `npm run test:node -- 26.0.0 26.10.0`.
+# Runs `npm test` on each given version of Node: `npm run test:node -- 26.1.0 26.10.0`.
 # Node comes from conda-forge if micromamba is installed, and otherwise from the npm registry.
 set -euo pipefail
 cd "$(dirname "$0")/.."

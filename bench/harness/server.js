@@ -1,7 +1,6 @@
 'use strict'
 
 const { existsSync } = require('node:fs')
-const { isBuiltin } = require('node:module')
 const { join } = require('node:path')
 const { Child } = require('./child')
 const { cpuShare } = require('./control')
@@ -114,9 +113,6 @@ async function startServer ({
   polls = false, isHttp = false, nodes = [{}], relays = false, path = '/ws'
 }) {
   if (runtime === 'bun' && !existsSync(BUN)) throw new MissingRequirement('Bun is not installed')
-  if (options?.hasDatabase && !isBuiltin('node:sqlite')) {
-    throw new MissingRequirement('node:sqlite needs Node 22.13 or later')
-  }
   // The rows of a table share one Redis, and must not spend time on each other's messages.
   const redisPrefix = `${++serversStarted}:`
   const children = nodes.map((node) => {

@@ -44,10 +44,10 @@ const PROTOCOLS = {
   'trpc, superjson': buildTrpc((input) => ({ json: input })),
   orpc: {
     calls: each((name, id, input) =>
-      json({ i: `${id}`, p: { u: `/${name}`, b: { json: input } } })),
-    leave: (id) => json({ i: `${id}`, t: 4 }),
-    started: 'text/event-stream',
-    aroundStream: ['text/event-stream', '"e":"done"'],
+      json({ id: `${id}`, kind: 'request', json: { url: `/${name}`, body: { json: input } } })),
+    leave: (id) => json({ id: `${id}`, kind: 'cancel' }),
+    started: '"standard-server":"event-stream"',
+    aroundStream: ['"standard-server":"event-stream"', '"event":"close"'],
     afterLeave: []
   },
   'socket.io': {

@@ -1,15 +1,16 @@
 'use strict'
 
+const { EventEmitter, on } = require('node:events')
 const { createServer } = require('node:http')
-const { EventPublisher, eventIterator, os } = require('@orpc/server')
-const { RPCHandler } = require('@orpc/server/ws')
+const { eventIterator, os } = require('@orpc/server')
+const { RPCHandler } = require('@orpc/server/websocket')
 const { WebSocketServer } = require('ws')
 const { CARD, authenticate, authorize, list, listen, quote, tokens, zod } = require('./app')
 
-/** oRPC with its adapter for `ws`. A room is an event of its `EventPublisher`. */
+/** oRPC with its WebSocket adapter. A room is an event of an `EventEmitter`. */
 function start () {
   const { Card, Cards, Count, Order, Quote, Room, Token } = zod
-  const rooms = new EventPublisher()
+  const rooms = new EventEmitter().setMaxListeners(0)
   const procedure = os
     .use(async ({ next }) => next({ context: await authenticate() }))
     .use(({ context, next }) => next({ context: authorize(context.user) }))
@@ -18,10 +19,11 @@ function start () {
     list: procedure.input(Count).output(Cards).handler(({ input }) => list(input)),
     tokens: procedure.input(Count).output(eventIterator(Token))
       .handler(({ input }) => tokens(input)),
-    watch: procedure.input(Room)
-      .handler(({ input, signal }) => rooms.subscribe(input.room, { signal })),
+    watch: procedure.input(Room).handler(async function * ({ input, signal }) {
+      for await (const [card] of on(rooms, input.room, { signal })) yield card
+    }),
     announce: procedure.input(Room).handler(({ input }) => {
-      rooms.publish(input.room, Card.parse(CARD))
+      rooms.emit(input.room, Card.parse(CARD))
     })
   })
   const server = createServer()
