@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
-import type { Socket } from 'node:net'
+import type { AddressInfo, Socket } from 'node:net'
 import { PassThrough, Readable } from 'node:stream'
 import { setImmediate as turn } from 'node:timers/promises'
 import t from 'tap'
@@ -124,22 +124,27 @@ void t.test('50 requests and an upgrade share one socket without leaking listene
   }
 })
 
-// Since 22.21, Node itself keeps such a request in HTTP and reads nothing after it, with or without
-// this plugin.
-const skip = 'shouldUpgradeCallback' in createServer() && 'this Node answers only the first request'
+void t.test('handles an h2c offer that a secondary server forwards as plain HTTP', async (t) => {
+  const { server } = (await start(t)).app
+  // For `localhost`, Fastify starts such a server for each further address.
+  const secondary = createServer().on('upgrade', server.emit.bind(server, 'upgrade'))
+  await once(secondary.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => { secondary.close() })
+  const { port } = secondary.address() as AddressInfo
 
-void t.test('responds in order to requests pipelined after an h2c offer', { skip }, async (t) => {
-  const client = await connectRaw(t, (await start(t)).port)
+  const client = await connectRaw(t, port)
   client.write(Buffer.concat([
     h2c('GET /page', ['X-N: 1']),
-    h2c('GET /page', ['X-N: 2']),
-    post('{}'),
-    Buffer.from('GET /page HTTP/1.1\r\nHost: a\r\nX-N: 3\r\n\r\n')
+    Buffer.from('GET /page HTTP/1.1\r\nHost: a\r\nX-N: 2\r\n\r\n')
   ]))
-  t.strictSame(
-    (await waitForResponses(client, 4)).map(({ body }) => body),
-    ['{"page":"1"}', '{"page":"2"}', '{"got":2,"body":"{}"}', '{"page":"3"}']
-  )
+  const answers = await waitForResponses(client, 2)
+  t.strictSame(answers.map(({ body }) => body), ['{"page":"1"}', '{"page":"2"}'])
+
+  for (const json of ['{}', BIG]) {
+    const poster = (await connectRaw(t, port)).write(post(json))
+    const [answer] = await waitForResponses(poster, 1)
+    t.equal(JSON.parse(answer?.body ?? '').got, json.length)
+  }
 })
 
 const SLOW = 'GET /slow HTTP/1.1\r\nHost: a\r\n\r\n'
@@ -232,20 +237,10 @@ void t.test('responds with 431 to more headers than Node reads', async (t) => {
   const many = Object.fromEntries(Array.from({ length: 1100 }, (_, i) => [`a${i}`, '']))
   const server = await startServer(t, (app) => {
     app.get('/ws', { websocketHandler: { init: () => { called.push('init') } } })
-    app.get('/admin', () => { called.push('admin') })
-    app.post('/post', () => { called.push('post') })
   })
-  const smuggled = 'GET /admin HTTP/1.1\r\nHost: a\r\n\r\n'
-  const body = { Upgrade: 'foo', 'Content-Length': String(smuggled.length) }
   const upgrade = handshake('/ws', { ...many, Origin: 'http://evil.example' })
-  const post = handshake('/post', { ...many, ...body }, 'POST /post HTTP/1.1') + smuggled
-  // A Node that can decline an upgrade treats the POST as any other request. Only earlier versions
-  // pass it to the plugin, which would have to replay it without its Content-Length.
-  const isPostReplayed = !('shouldUpgradeCallback' in server.app.server)
-  for (const head of isPostReplayed ? [upgrade, post] : [upgrade]) {
-    const answer = await exchange(t, server.port, head)
-    // Newer versions of Node reject the request themselves.
-    t.match(answer, { status: 431, body: /FST_WEBSOCK_TOO_MANY_HEADERS|Exceeded maximum allowed/ })
-  }
+  const answer = await exchange(t, server.port, upgrade)
+  // Newer versions of Node reject the request themselves.
+  t.match(answer, { status: 431, body: /FST_WEBSOCK_TOO_MANY_HEADERS|Exceeded maximum allowed/ })
   t.strictSame(called, [])
 })

@@ -65,7 +65,6 @@ function unmaskBytes (bytes: Buffer, from: number, to: number, keyAt: number): n
 
 /** Returns the bitwise OR of all unmasked words. Their number must be a multiple of four. */
 function unmaskWords (words: Int32Array, mask: number): number {
-  // Read once: on Node 24, the loop would otherwise call the `length` getter in each iteration.
   const { length } = words
   let seenBits = 0
   for (let i = 0; i < length; i += 4) {

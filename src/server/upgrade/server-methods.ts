@@ -14,7 +14,8 @@ const forwarders = new WeakSet<ServerMethod>()
 
 /**
  * Replaces a method of an HTTP server with the result of `build`, which gets the previous method.
- * Returns a function that undoes this. Does nothing if the method does not exist.
+ * Returns a function that undoes this. Does nothing if the method does not exist: an `http2` server
+ * without `allowHTTP1` has no `shouldUpgradeCallback`.
  *
  * A server can outlive its app, so every server method that this library patches goes through this
  * function. Wrappers can be removed in any order. One that another library has wrapped in turn
