@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { isRecord } from '../wire/objects.ts'
 import {
   enter, hasId, isOnlyReference, refOf, resolve, type Located
@@ -98,8 +98,7 @@ export class Components {
 
   /** Returns the name of an equal schema from another route, or else an unused name. */
   #resolveCollision (preferred: string, located: Located): string {
-    const variants = this.#variants.get(preferred) ?? new Map<string, string>()
-    this.#variants.set(preferred, variants)
+    const variants = this.#variants.getOrInsertComputed(preferred, () => new Map())
     const digest = this.#digestOf(located)
     for (let n = variants.size + 1; !variants.has(digest); n++) {
       const name = n === 1 ? preferred : `${preferred}-${n}`
@@ -119,7 +118,7 @@ export class Components {
       texts.add(text)
       found.push(...references)
     }
-    return createHash('sha256').update([...texts].join('\n')).digest('base64')
+    return hash('sha256', [...texts].join('\n'), 'base64')
   }
 
   #serialize (located: Located): SerializedSchema {

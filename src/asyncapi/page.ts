@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { extname } from 'node:path'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { readPageFiles } from './page-files.ts'
@@ -49,7 +49,7 @@ function escapeAttribute (text: string): string {
 
 /** Sends a body with an ETag. Browsers revalidate on every load, and get 304 if it is unchanged. */
 function send (request: FastifyRequest, reply: FastifyReply, type: string, body: string): void {
-  const etag = `"${createHash('sha256').update(body).digest('base64url').slice(0, 27)}"`
+  const etag = `"${hash('sha256', body, 'base64url').slice(0, 27)}"`
   reply
     .header('etag', etag)
     .header('cache-control', 'no-cache')

@@ -6,8 +6,6 @@ const PLAIN = /^[A-Za-z/][A-Za-z0-9_./{}()'+-]*(?: [A-Za-z0-9_./{}()'+-]+)*$/
 const UNPRINTABLE =
   // eslint-disable-next-line no-control-regex -- control characters have to be escaped
   /[\u0000-\u0008\u000B-\u001F\u007F-\u009F\u2028\u2029\uFEFF\uFFFE\uFFFF]/g
-/** With the `u` flag, this matches only unpaired surrogates. */
-const LONE_SURROGATE = /[\uD800-\uDFFF]/gu
 /** YAML 1.2.2 §7.4.2: an implicit key has at most 1,024 characters. */
 const MAX_KEY_LENGTH = 1000
 
@@ -51,7 +49,7 @@ function writeMap (entries: ReadonlyArray<[string, unknown]>, indent: string): s
 /** Writes a string. Without an indent it stays on one line. */
 function writeString (given: string, indent: string | undefined): string {
   // Parsers reject an escaped unpaired surrogate.
-  const text = given.replace(LONE_SURROGATE, '\uFFFD')
+  const text = given.toWellFormed()
   if (PLAIN.test(text) && !AMBIGUOUS.test(text)) return text
   if (indent !== undefined && isBlock(text)) return `|-\n${text.replace(/^(?=.)/gm, indent)}`
   return JSON.stringify(text).replace(UNPRINTABLE, (character) =>

@@ -1,4 +1,4 @@
-import { createHash, randomInt } from 'node:crypto'
+import { hash, randomInt } from 'node:crypto'
 import { FST_WEBSOCK_NO_ANSWER, FST_WEBSOCK_UNSENDABLE } from './errors.ts'
 import type { EventLoop } from './event-loop.ts'
 
@@ -84,7 +84,7 @@ export class Questions {
  * prefix, including nodes of other releases.
  */
 export function prefixOf (address: string): string {
-  const number = createHash('sha256').update(address).digest().readUIntBE(0, 6)
+  const number = hash('sha256', address, 'buffer').readUIntBE(0, 6)
   const smallest = 10 ** (PREFIX_DIGITS - 1)
   return String(smallest + number % (9 * smallest))
 }

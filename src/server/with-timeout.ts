@@ -2,12 +2,10 @@
 export async function withTimeout<T> (
   ms: number, promise: Promise<T>, message = `it took more than ${ms} ms`
 ): Promise<T> {
-  let timer: NodeJS.Timeout | undefined
-  const timeout = new Promise<never>((_resolve, reject) => {
-    timer = setTimeout(() => reject(new Error(message)), ms)
-  })
+  const timeout = Promise.withResolvers<never>()
+  const timer = setTimeout(() => timeout.reject(new Error(message)), ms)
   try {
-    return await Promise.race([promise, timeout])
+    return await Promise.race([promise, timeout.promise])
   } finally {
     clearTimeout(timer)
   }

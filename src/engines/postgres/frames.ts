@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 
 /** A frame is the topic's key, the payload's length as a 32-bit integer, and the payload. */
 const KEY_BYTES = 16
@@ -6,7 +6,7 @@ const HEADER_BYTES = KEY_BYTES + 4
 
 /** Returns the hash by which the database identifies a topic, in hex. */
 export function topicKeyOf (topic: string): string {
-  return createHash('sha256').update(topic).digest('hex').slice(0, 2 * KEY_BYTES)
+  return hash('sha256', topic, 'hex').slice(0, 2 * KEY_BYTES)
 }
 
 /** Encodes a publication. The frame is queued, so it has its own memory instead of Node's pool. */

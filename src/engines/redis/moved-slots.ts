@@ -17,7 +17,7 @@ export class MovedSlotDetector {
   /** Records a SUNSUBSCRIBE that has just been sent. `answer` is the client's promise for it. */
   expectReply (channel: string, answer: Promise<unknown>): void {
     // As the server will name it: a lone surrogate in the prefix does not survive UTF-8.
-    const name = Buffer.from(channel).toString()
+    const name = channel.toWellFormed()
     const expected = { replies: (this.#expected.get(name)?.replies ?? 0) + 1 }
     this.#expected.set(name, expected)
     // Replies arrive in order, so once the newest command has its reply, all have.

@@ -38,7 +38,7 @@ export function buildMemberCheck (checkWhole: Check, options: MemberCheckOptions
   const checkOf = (schema: object): Check => getOrAdd(compiled, schema, () => compile(schema))
   const tables = Object.entries(on as Record<string, object>).map(([field, callbacks]) =>
     ({ field, checks: buildCallbackChecks(field, Object.keys(callbacks), members, checkOf) }))
-  if (tables.every(({ checks }) => [...checks.values()].every((each) => each === undefined))) {
+  if (tables.every(({ checks }) => checks.values().every((each) => each === undefined))) {
     return checkWhole
   }
 

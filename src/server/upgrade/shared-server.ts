@@ -24,8 +24,8 @@ const sharedServers = new WeakMap<Server, SharedServer>()
  *
  * - `emit` is wrapped, because an event listener cannot stop other listeners from also handling an
  *   upgrade. The wrapper intercepts each upgrade before any listener sees it.
- * - `shouldUpgradeCallback` (Node 22.21 and later) is wrapped so that, without other listeners, a
- *   request that offers another protocol remains an ordinary HTTP request.
+ * - `shouldUpgradeCallback` is wrapped so that, without other listeners, a request that offers
+ *   another protocol remains an ordinary HTTP request.
  */
 export class SharedServer {
   readonly #server: Server
@@ -41,9 +41,7 @@ export class SharedServer {
 
   /** Returns the same object for each call with the same server. */
   static of (server: Server): SharedServer {
-    const shared = sharedServers.get(server) ?? new SharedServer(server)
-    sharedServers.set(server, shared)
-    return shared
+    return sharedServers.getOrInsertComputed(server, () => new SharedServer(server))
   }
 
   get hasApps (): boolean { return this.#apps.length > 0 }

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { validateHeaderName, validateHeaderValue } from 'node:http'
 import type { FastifyReply } from 'fastify'
 import type { Negotiated } from './handshake.ts'
@@ -41,7 +41,7 @@ export function switchProtocols (
 
 /** Computes the Sec-WebSocket-Accept header (RFC 6455 §4.2.2, step 5.4). */
 function acceptKey (key: string | undefined): string {
-  return createHash('sha1').update(`${key ?? ''}${GUID}`).digest('base64')
+  return hash('sha1', `${key ?? ''}${GUID}`, 'base64')
 }
 
 // Headers that hooks cannot set on the 101: hop-by-hop headers (RFC 9110 §7.6.1), those of the

@@ -20,11 +20,9 @@ const delegatingCompilers = {
 export function getStrictCompiler (
   instance: FastifyInstance, options: CompilerOptions
 ): ValidatorCompiler {
-  const pool = pools.get(options) ?? createAjvPool()
-  pools.set(options, pool)
-  const compiler = strictCompilers.get(instance) ?? createCompiler(pool, instance, options.ajv)
-  strictCompilers.set(instance, compiler)
-  return compiler
+  const pool = pools.getOrInsertComputed(options, () => createAjvPool())
+  return strictCompilers.getOrInsertComputed(instance, () =>
+    createCompiler(pool, instance, options.ajv))
 }
 
 /**

@@ -20,7 +20,7 @@ export class RunningRequests {
   }
 
   get isIdle (): boolean {
-    return [...this.#counters.values()].every(({ requests }) => requests === 0)
+    return this.#counters.values().every(({ requests }) => requests === 0)
   }
 
   watch (instance: FastifyInstance): void {

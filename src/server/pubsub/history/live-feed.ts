@@ -11,12 +11,11 @@ const SUBSCRIBE_TIMEOUT_MS = 1_000
  * it receives, so that a slow follower can catch up.
  */
 export class LiveFeed<Prepared> extends Feed<Prepared> {
-  #stopWaiting = (): void => {}
-  readonly #subscribedOrLate = withTimeout(SUBSCRIBE_TIMEOUT_MS, new Promise<void>((resolve) => {
-    this.#stopWaiting = resolve
-  })).catch(() => {})
+  readonly #subscribed = Promise.withResolvers<void>()
+  readonly #subscribedOrLate =
+    withTimeout(SUBSCRIBE_TIMEOUT_MS, this.#subscribed.promise).catch(() => {})
 
-  override onSubscribed (): void { this.#stopWaiting() }
+  override onSubscribed (): void { this.#subscribed.resolve() }
 
   override onPublication (payload: Uint8Array): void {
     // This node's own messages were delivered when they were broadcast.
@@ -24,7 +23,7 @@ export class LiveFeed<Prepared> extends Feed<Prepared> {
   }
 
   override close (): void {
-    this.#stopWaiting()
+    this.#subscribed.resolve()
     // Without positions, no client can ask for these entries later.
     this.owner.cache.delete(this.config.name)
   }

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { FST_WEBSOCK_INVALID_OPTION } from '../../errors.ts'
 import { show } from '../../options/check.ts'
 import type { ThrottledLogger } from '../../throttled-logger.ts'
@@ -41,6 +41,5 @@ export function dedupKeyOf (id: MessageId, logger: ThrottledLogger): string | un
       `a string, a number or an array of them, with at most ${MAX_ID_LENGTH} characters in all`
     throw new FST_WEBSOCK_INVALID_OPTION('`id` of a broadcast', expected, show(id))
   }
-  const hash = createHash('sha256').update(JSON.stringify(strings)).digest('base64url')
-  return hash.slice(0, DEDUP_KEY_LENGTH)
+  return hash('sha256', JSON.stringify(strings), 'base64url').slice(0, DEDUP_KEY_LENGTH)
 }

@@ -43,7 +43,7 @@ export function findDiscriminator (members: readonly Located[]): Discriminator |
   const fieldsByMember = new Map(
     members.map((member) => [member, search.fieldsOf(member, MAX_PATH_LENGTH)])
   )
-  const paths = new Set([...fieldsByMember.values()].flatMap((fields) => [...fields.keys()]))
+  const paths = new Set(fieldsByMember.values().flatMap((fields) => fields.keys()))
   // A member that is itself a literal has no field to read.
   paths.delete('')
   const candidates = [...paths].map((path) => toDiscriminator(path, fieldsByMember))
@@ -76,11 +76,11 @@ function toDiscriminator (
 }
 
 function largestGroup ({ groups }: Discriminator): number {
-  return Math.max(...[...groups.values()].map((group) => group.length))
+  return Math.max(...groups.values().map((group) => group.length))
 }
 
 function hasOnlyStrings ({ groups }: Discriminator): boolean {
-  return [...groups.keys()].every((value) => typeof value === 'string')
+  return groups.keys().every((value) => typeof value === 'string')
 }
 
 /**
@@ -93,8 +93,7 @@ class FieldSearch {
 
   /** @param levels How many levels of properties and items to search. */
   fieldsOf (located: Located, levels: number): Fields {
-    const byLevels = this.#cache.get(located.schema) ?? []
-    this.#cache.set(located.schema, byLevels)
+    const byLevels = this.#cache.getOrInsert(located.schema, [])
     return (byLevels[levels] ??= this.#search(located, levels, []))
   }
 

@@ -1,4 +1,3 @@
-import { getOrAdd } from '../../maps.ts'
 import {
   contains, hasZodCodec, isZodSchema, keysOf, type ZodDefinition, type ZodRun, type ZodSchema
 } from './zod.ts'
@@ -13,7 +12,7 @@ const FORWARD_ONLY = new Set(['transform', 'default', 'prefault', 'catch'])
  * @param copies The result for each schema that has been visited, which ends the recursion.
  */
 export function toEncoder (schema: ZodSchema, copies = new Map<ZodSchema, ZodSchema>()): ZodSchema {
-  return getOrAdd(copies, schema, () => {
+  return copies.getOrInsertComputed(schema, () => {
     if (contains(schema, ({ type }) => FORWARD_ONLY.has(type)) !== true) return schema
     if (!hasZodCodec(schema)) return alwaysForward(schema)
     const { def, constr: Schema } = schema._zod
