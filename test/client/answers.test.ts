@@ -7,7 +7,7 @@ import { connect as connectClient } from '../../src/client/index.ts'
 import { withTypeProvider, type ContractOf } from '../../src/index.ts'
 import { startServer } from '../helpers/server.ts'
 import { until as untilTrue } from '../helpers/until.ts'
-import { connect, defer, ownWebSocket, startScripted, until, type Message } from './helpers.ts'
+import { connect, defer, startScripted, until, type Message } from './helpers.ts'
 import { Simulation } from './simulation.ts'
 
 const REF = '123456789012345'
@@ -99,7 +99,7 @@ void t.test('reports a failing callback, and sends only the ref for undefined', 
   const server = await startAsking(t, [{ n: 1 }, { n: 2 }, { n: 3 }])
   const errors: unknown[] = []
   const client = connectClient(server.url, {
-    ...ownWebSocket, onError: (error) => errors.push((error as Error).message)
+    onError: (error) => errors.push((error as Error).message)
   })
   t.teardown(() => client.close())
   client.answer('confirm', (async (question: Message) => {
@@ -131,7 +131,7 @@ void t.test('answers ws.ask, with the types of the route', async (t) => {
     }
   })
   const server = await startServer(t, (app) => { app.get('/', route) })
-  const client = connectClient<ContractOf<typeof route>>(server.url('/'), ownWebSocket)
+  const client = connectClient<ContractOf<typeof route>>(server.url('/'))
   t.teardown(() => client.close())
   client.answer('confirm', async ({ text }) => ({ allow: text === 'all?' }))
   // @ts-expect-error: no such question

@@ -1,7 +1,7 @@
 // The delays between attempts to connect, and giving up.
 import t from 'tap'
 import type { Failure } from '../../src/client/index.ts'
-import { connect, ownWebSocket, startScripted, until } from './helpers.ts'
+import { connect, startScripted, until } from './helpers.ts'
 import { RECONNECT_MS, replace, simulate, Simulation } from './simulation.ts'
 
 const HOUR_MS = 3_600_000
@@ -69,7 +69,7 @@ void t.test('resets the failure count after a connection of five seconds', async
 
 void t.test('gives up after ten attempts when it has never connected', async (t) => {
   const server = await startScripted(t, () => {}, (socket) => {
-    // Not 401, which Node 24 retries automatically.
+    // Not 401, which Node retries automatically.
     socket.end('HTTP/1.1 403 Forbidden\r\n\r\n')
     return true
   })
@@ -77,9 +77,7 @@ void t.test('gives up after ten attempts when it has never connected', async (t)
   t.strictSame(await until(client, 'closed'), {
     status: 'closed',
     code: 1006,
-    reason: 'gave up after 10 attempts: failed',
-    // Only the WebSocket class of `ws` reports it.
-    ...'WebSocket' in ownWebSocket && { httpStatus: 403 }
+    reason: 'gave up after 10 attempts: failed'
   })
   t.equal(server.upgrades, 10)
 })

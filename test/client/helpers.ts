@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type RequestListener } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
-import { WebSocket, WebSocketServer } from 'ws'
+import { type WebSocket, WebSocketServer } from 'ws'
 import {
   connect as connectClient, type Client, type ClientOptions, type ClientState
 } from '../../src/client/index.ts'
@@ -17,16 +17,13 @@ export interface Message {
 export interface Chat { readonly send: Message, readonly receive: Message }
 export type TestClient = Client<Chat>
 
-/** The `WebSocket` option: unset where there is a global one (Node 22), or else that of ws. */
-export const ownWebSocket = 'WebSocket' in globalThis ? {} : { WebSocket }
-
 /** Connects a client with a short backoff. It is closed when the test ends. */
 export function connect (
   t: Teardown, url: Parameters<typeof connectClient>[0],
   options: ClientOptions<Chat, 'event', 'ref'> = {}
 ): TestClient {
   const waits = { firstWaitMs: 20, maxWaitMs: 100 }
-  const client = connectClient<Chat>(url, { ...ownWebSocket, ...waits, ...options })
+  const client = connectClient<Chat>(url, { ...waits, ...options })
   t.teardown(() => client.close())
   return client
 }

@@ -10,7 +10,6 @@ import {
 import { startProxy } from '../helpers/proxy.ts'
 import { startServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
-import { ownWebSocket } from './helpers.ts'
 
 const procedure = createProcedure<{ State: { user: string }, TypeProvider: TypeBoxTypeProvider }>()
 const Members = Type.Array(Type.String())
@@ -67,7 +66,6 @@ async function startChat (t: Test, websock: WebsockOptions = {}) {
       token = await getToken()
       return `ws://127.0.0.1:${proxy.port}/`
     }, {
-      ...ownWebSocket,
       ...options,
       firstWaitMs: 10,
       onOpen () { client.send({ event: 'auth', token }) }

@@ -164,7 +164,7 @@ void t.test('wake reconnects immediately, with one socket for many calls', async
 })
 
 void t.test('close keeps its code if the socket fails its handshake synchronously', async (t) => {
-  /** Like the WebSocket of Node 22. */
+  /** Like the WebSocket of Node. */
   class Socket extends FakeSocket {
     onerror?: () => void
     override close (): void { this.onerror?.() }

@@ -5,7 +5,7 @@ import { connect } from '../helpers/client.ts'
 import { startEndings } from '../helpers/endings.ts'
 import { watchProcess } from '../helpers/until.ts'
 
-// Node 24 emits TimeoutNegativeWarning only once per process, so this test has its own file.
+// Node emits TimeoutNegativeWarning only once per process, so this test has its own file.
 void t.test('an expired timeout emits no process warning', async (t) => {
   const warnings = watchProcess(t, 'warning')
   const endings = await startEndings(t, {

@@ -8,7 +8,7 @@ import { skipWithout } from '../helpers/browser.ts'
 import { openNats } from '../helpers/engines.ts'
 import { REDIS_CLIENTS } from '../helpers/redis-clients.ts'
 import type { Teardown } from '../helpers/server.ts'
-import { Database, skipWithoutLocalLog } from './local-nodes.ts'
+import { Database, skipWithoutLocal } from './local-nodes.ts'
 
 interface Kind {
   readonly name: string
@@ -31,7 +31,7 @@ export const ENGINE_KINDS: readonly Kind[] = [
   },
   {
     name: 'localEngine',
-    skip: skipWithoutLocalLog,
+    skip: skipWithoutLocal,
     hasLog: true,
     async start (t) {
       const folder = createFolder(t)

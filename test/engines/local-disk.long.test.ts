@@ -5,7 +5,7 @@ import t, { type Test } from 'tap'
 import { createFolder } from '../helpers/brokers.ts'
 import { readNumbers, join, room } from '../helpers/kept-rooms.ts'
 import { until } from '../helpers/until.ts'
-import { hasLogged, skipWithoutLocalLog, startNode } from './local-nodes.ts'
+import { hasLogged, skipWithoutLocal, startNode } from './local-nodes.ts'
 
 // The disk is a small tmpfs. This file runs itself again in a mount namespace of its own, so that
 // it needs no privileges and no other process sees the mount.
@@ -81,7 +81,7 @@ if (DISK !== undefined) {
   testFullDisk(DISK)
 } else {
   const canMount = runOnSmallDisk(t, 'true').status === 0
-  const skip = skipWithoutLocalLog || (!canMount && 'this system has no unprivileged `unshare`')
+  const skip = skipWithoutLocal || (!canMount && 'this system has no unprivileged `unshare`')
   void t.test('history on a full disk', { skip }, async (t) => {
     const { status, stdout, stderr } =
       runOnSmallDisk(t, process.execPath, ...process.execArgv, __filename)

@@ -7,7 +7,7 @@ import { createFolder } from '../helpers/brokers.ts'
 import { cut, readNumbers, join, room } from '../helpers/kept-rooms.ts'
 import { until } from '../helpers/until.ts'
 import {
-  Database, hasLogged, rewritingDatabase, skipWithoutLocalLog as skip, snapshotDatabase, startLog,
+  Database, hasLogged, rewritingDatabase, skipWithoutLocal as skip, snapshotDatabase, startLog,
   startNode
 } from './local-nodes.ts'
 import { KEEP } from './logs.ts'

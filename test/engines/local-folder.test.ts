@@ -8,7 +8,7 @@ import { createFolder } from '../helpers/brokers.ts'
 import { startEngine } from '../helpers/engines.ts'
 import { readNumbers, join } from '../helpers/kept-rooms.ts'
 import type { Teardown } from '../helpers/server.ts'
-import { skipWithoutLocal, skipWithoutLocalLog as skip, startNode } from './local-nodes.ts'
+import { skipWithoutLocal as skip, startNode } from './local-nodes.ts'
 
 const USER_FOLDER = `websock-${process.getuid?.()}`
 // Each test has its own folder.
@@ -24,9 +24,7 @@ function folderOfName (t: Teardown, name: string): string {
   return path
 }
 
-void t.test('localEngine throws for an invalid name or path', {
-  skip: skipWithoutLocal
-}, async (t) => {
+void t.test('localEngine throws for an invalid name or path', { skip }, async (t) => {
   for (const name of ['', 'a/b', '..', 'ä', `/${'long'.repeat(30)}`, 'n'.repeat(90), undefined]) {
     t.throws(() => localEngine(name as string), {
       code: 'FST_WEBSOCK_INVALID_OPTION', message: /name of localEngine must be/
@@ -67,7 +65,7 @@ for (const mode of [0o755, 0o770, 0o777]) {
 }
 
 void t.test('an unrelated file does not make the engine close a shared folder', {
-  skip: skipWithoutLocal
+  skip
 }, async (t) => {
   const folder = createFolder(t)
   chmodSync(folder, 0o755)
@@ -106,9 +104,7 @@ void t.test('an absolute path may be a symlink to the folder', { skip }, async (
   t.strictSame(await readNumbers(client, 1), [1])
 })
 
-void t.test('the private subfolder may not be a symlink', {
-  skip: skipWithoutLocal
-}, async (t) => {
+void t.test('the private subfolder may not be a symlink', { skip }, async (t) => {
   const [folder, target] = [createFolder(t), createFolder(t)]
   chmodSync(folder, 0o777)
   symlinkSync(target, pathOf(folder, USER_FOLDER))
@@ -117,9 +113,7 @@ void t.test('the private subfolder may not be a symlink', {
   t.strictSame(readdirSync(target), [])
 })
 
-void t.test('a symlink in a subfolder that was open to others is rejected', {
-  skip: skipWithoutLocal
-}, async (t) => {
+void t.test('a symlink in a subfolder that was open to others is rejected', { skip }, async (t) => {
   const folder = createFolder(t)
   const subfolder = pathOf(folder, USER_FOLDER)
   mkdirSync(subfolder)
@@ -129,9 +123,7 @@ void t.test('a symlink in a subfolder that was open to others is rejected', {
   t.match(node.reasons, [{ message: /log\.db is a symlink or belongs to another user/ }])
 })
 
-void t.test('a named engine follows no symlink', {
-  skip: skipWithoutLocal
-}, async (t) => {
+void t.test('a named engine follows no symlink', { skip }, async (t) => {
   const name = `test-link-${process.pid}`
   const target = createFolder(t)
   symlinkSync(target, folderOfName(t, name))
@@ -140,9 +132,7 @@ void t.test('a named engine follows no symlink', {
   t.strictSame(readdirSync(target), [])
 })
 
-void t.test('a named engine is down while its folder is open to others', {
-  skip: skipWithoutLocal
-}, async (t) => {
+void t.test('a named engine is down while its folder is open to others', { skip }, async (t) => {
   const name = `test-open-${process.pid}`
   const folder = folderOfName(t, name)
   mkdirSync(folder)

@@ -1,19 +1,18 @@
 import { readdirSync, readFileSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
+import { DatabaseSync } from 'node:sqlite'
 import { localEngine } from '../../src/engines/local-engine.ts'
 import type { EngineLog } from '../../src/index.ts'
 import { skipOnWindows } from '../helpers/browser.ts'
 import { startEngine } from '../helpers/engines.ts'
 import { startRooms } from '../helpers/kept-rooms.ts'
 import type { Teardown, TestServer } from '../helpers/server.ts'
-import { DATABASES, skipWithoutSqlite, type SqliteClass } from '../helpers/sqlite.ts'
+import type { SqliteClass } from '../helpers/sqlite.ts'
 
-/** Values for the `skip` option of a test. */
+/** The value for the `skip` option of a test. */
 export const skipWithoutLocal = skipOnWindows('localEngine')
-export const skipWithoutLocalLog = skipWithoutLocal || skipWithoutSqlite
 
-/** Any of the installed drivers. */
-export const Database = [...DATABASES.values()][0] as SqliteClass
+export const Database: SqliteClass = DatabaseSync
 
 /** Starts an app with the routes of `startRooms` on a local engine. */
 export async function startNode (t: Teardown, folder: string, Class: SqliteClass = Database) {

@@ -3,7 +3,7 @@ import t, { type Test } from 'tap'
 import { createFolder } from '../helpers/brokers.ts'
 import { turns } from '../helpers/until.ts'
 import {
-  Database, readDatabaseFiles, skipWithoutLocalLog as skip, startLog
+  Database, readDatabaseFiles, skipWithoutLocal as skip, startLog
 } from './local-nodes.ts'
 import { KEEP, markedMessages } from './logs.ts'
 

@@ -1,6 +1,7 @@
 import { readdirSync, rmSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import { DatabaseSync } from 'node:sqlite'
 import { setTimeout as later } from 'node:timers/promises'
 import { createFolder, startNats } from './brokers.ts'
 import { startProxy, type Proxy } from './proxy.ts'
@@ -8,7 +9,6 @@ import { startRedisPair } from './redis-pair.ts'
 import { startRedisCluster, startSentinels } from './redis-cluster.ts'
 import { startServerProcess, type ServerProcess } from './server-process.ts'
 import type { Teardown } from './server.ts'
-import { DATABASES, type SqliteClass } from './sqlite.ts'
 import { untilAnswered } from './until.ts'
 
 export interface FaultyBroker {
@@ -117,17 +117,16 @@ export async function startLocal (t: Teardown): Promise<FaultyBroker> {
 /** The local engine with message history. Its SQLite file takes the role of the broker. */
 export async function startSqlite (t: Teardown): Promise<FaultyBroker> {
   const folder = createFolder(t)
-  const [Database] = DATABASES.values() as Iterable<SqliteClass>
   return {
     name: 'sqlite',
     ports: [],
-    env: { FOLDER: folder, BETTER_SQLITE3: process.env['BETTER_SQLITE3'] ?? '' },
+    env: { FOLDER: folder },
     async restart () {
       const files = readdirSync(folder).filter((name) => name.startsWith('log.db'))
       for (const name of files) rmSync(join(folder, name), { force: true })
     },
     async pause (ms) {
-      const other = new (Database as SqliteClass)(join(folder, 'log.db'))
+      const other = new DatabaseSync(join(folder, 'log.db'))
       other.exec('PRAGMA busy_timeout = 5000; BEGIN IMMEDIATE')
       await later(ms)
       other.close()

@@ -19,7 +19,7 @@ const root = resolve(__dirname, '../..')
 const modules = join(root, 'node_modules')
 const fixtures = join(__dirname, 'consumers')
 // The packages that a consumer installs itself. All others must be in `dependencies`. `ws` is for
-// the client on Node 20, `prom-client` for the metrics.
+// their clients, `prom-client` for the metrics.
 const CONSUMER = ['fastify', '@types/node', 'ws', '@types/ws', 'prom-client']
 
 const { ModuleKind, ModuleResolutionKind } = ts

@@ -4,7 +4,7 @@ import { localEngine } from '../../src/engines/local-engine.ts'
 import { natsEngine } from '../../src/engines/nats-engine.ts'
 import { postgresEngine } from '../../src/engines/postgres-engine.ts'
 import { redisEngine } from '../../src/engines/redis-engine.ts'
-import { Database, skipWithoutLocal, skipWithoutLocalLog } from '../engines/local-nodes.ts'
+import { Database, skipWithoutLocal } from '../engines/local-nodes.ts'
 import { createFolder, startNats, startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { openNats } from '../helpers/engines.ts'
@@ -64,7 +64,7 @@ const BROKERS: Readonly<Record<string, Broker>> = {
     }
   },
   'the local engine with SQLite': {
-    skip: skipWithoutLocalLog,
+    skip: skipWithoutLocal,
     hasLog: true,
     async start (t) {
       const folder = createFolder(t)

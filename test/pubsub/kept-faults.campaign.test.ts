@@ -6,7 +6,6 @@ import { skipWithout } from '../helpers/browser.ts'
 import { FAULTY_BROKERS, FaultyNodes, startSqlite } from '../helpers/faulty-brokers.ts'
 import { FUZZ_SEED, pick, randomFrom, tryAll, type Random } from '../helpers/random.ts'
 import type { ServerProcess } from '../helpers/server-process.ts'
-import { skipWithoutSqlite } from '../helpers/sqlite.ts'
 import { until } from '../helpers/until.ts'
 
 // CLUSTER_SECONDS=600 makes a longer run, which includes Sentinel and Cluster. FUZZ_SEED repeats a
@@ -180,7 +179,7 @@ for (const [name, { program, start }] of Object.entries(BROKERS)) {
       ? 'every acknowledged message is stored once and in order'
       : 'each client receives all messages in order, or is notified of a gap'
     void t.test(`over ${name}, ${guarantee}`, {
-      skip: program === '' ? skipWithoutSqlite : skipWithout(program),
+      skip: program !== '' && skipWithout(program),
       timeout: 2 * SECONDS * 1000 + 240_000
     }, async (t) => {
       const broker = await start(t)

@@ -4,7 +4,7 @@ import { createClient } from 'redis'
 import t, { type Test } from 'tap'
 import { WebSocket } from 'ws'
 import type { Engine } from '../../src/index.ts'
-import { Database, skipWithoutLocalLog } from '../engines/local-nodes.ts'
+import { Database, skipWithoutLocal } from '../engines/local-nodes.ts'
 import { createFolder, startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { connect } from '../helpers/client.ts'
@@ -29,7 +29,7 @@ const DATED = { at: new Date(0) }
 const DIRECTIONS = loadDirections(t)
 const BROKERS = [
   { broker: 'Redis', skip: skipWithout('redis-server'), start: startRedisBroker },
-  { broker: 'SQLite', skip: skipWithoutLocalLog, start: startLocalBroker },
+  { broker: 'SQLite', skip: skipWithoutLocal, start: startLocalBroker },
   { broker: 'PostgreSQL', skip: skipWithout('postgres'), start: startPostgresBroker }
 ]
 

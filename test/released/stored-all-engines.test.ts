@@ -8,7 +8,7 @@ import { createFolder, REDIS, startBroker } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { startPostgres } from '../helpers/postgres.ts'
 import { connectAdmin } from '../helpers/redis-clients.ts'
-import { DATABASES, skipWithoutSqlite } from '../helpers/sqlite.ts'
+import { DATABASES } from '../helpers/sqlite.ts'
 import { checkPostgres, checkStore } from './stored-checks.ts'
 import { agePostgres, ageRedis, ageSqliteFile, shiftRedisTimes } from './stored-helpers.ts'
 import storedBy050 from './stored/0.5.0/clients.json'
@@ -24,8 +24,7 @@ const REDIS_OPTIONS = { redis: {}, sharded: { prefix: 'präfix:', sharded: true 
 for (const [version, stored] of Object.entries(FIXTURES)) {
   const fixture = (name: string): string => join(__dirname, 'stored', version, name)
 
-  void t.test(`the SQLite file of ${version}`, { skip: skipWithoutSqlite }, async (t) => {
-    t.ok(DATABASES.size > 0)
+  void t.test(`the SQLite file of ${version}`, async (t) => {
     for (const [name, Database] of DATABASES) {
       await t.test(name, async (t) => {
         const folder = createFolder(t)

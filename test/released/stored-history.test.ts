@@ -7,7 +7,7 @@ import { redisEngine, type RedisEngineOptions } from '../../src/engines/redis-en
 import { topic, type KeptTopic } from '../../src/index.ts'
 import { createFolder, REDIS, startBroker } from '../helpers/brokers.ts'
 import type { Teardown, TestServer } from '../helpers/server.ts'
-import { DATABASES, skipWithoutSqlite } from '../helpers/sqlite.ts'
+import { DATABASES } from '../helpers/sqlite.ts'
 import { ageSqliteFile, follow, next, startFollowing, type Message } from './stored-helpers.ts'
 import stored from './stored/0.3.0.json'
 import storedInFile from './stored/0.4.0.json'
@@ -81,10 +81,8 @@ void t.test('clients continue from each position in a Redis that 0.3.0 has writt
   await continueAll(t, servers, stored.positions.map((positions) => positions.map(move)))
 })
 
-for (const [name, Database] of DATABASES.size > 0 ? DATABASES : [['SQLite', undefined]] as const) {
-  void t.test(`clients continue from each position in a file of 0.4.0, with ${name}`, {
-    skip: skipWithoutSqlite
-  }, async (t) => {
+for (const [name, Database] of DATABASES) {
+  void t.test(`clients continue from each position in a file of 0.4.0, with ${name}`, async (t) => {
     const folder = createFolder(t)
     await copyFile(join(__dirname, 'stored/0.4.0.db'), join(folder, 'log.db'))
     ageSqliteFile(Database!, join(folder, 'log.db'), storedInFile.savedAt)

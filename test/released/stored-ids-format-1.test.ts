@@ -7,7 +7,7 @@ import { redisEngine } from '../../src/engines/redis-engine.ts'
 import { topic, type Engine, type KeptTopic } from '../../src/index.ts'
 import { createFolder, REDIS, startBroker } from '../helpers/brokers.ts'
 import type { Teardown } from '../helpers/server.ts'
-import { DATABASES, skipWithoutSqlite } from '../helpers/sqlite.ts'
+import { DATABASES } from '../helpers/sqlite.ts'
 import { ageSqliteFile, follow, next, startFollowing, type Message } from './stored-helpers.ts'
 import stored from './stored/0.4.0-ids/clients.json'
 
@@ -90,10 +90,8 @@ for (const [store, options] of [
   })
 }
 
-for (const [name, Database] of DATABASES.size > 0 ? DATABASES : [['SQLite', undefined]] as const) {
-  void t.test(`opens the SQLite history and ids of 0.4.0 (${name})`, {
-    skip: skipWithoutSqlite
-  }, async (t) => {
+for (const [name, Database] of DATABASES) {
+  void t.test(`opens the SQLite history and ids of 0.4.0 (${name})`, async (t) => {
     const folder = createFolder(t)
     await copyFile(join(FOLDER, 'log.db'), join(folder, 'log.db'))
     ageSqliteFile(Database!, join(folder, 'log.db'), stored.savedAt)
