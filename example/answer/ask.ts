@@ -38,12 +38,9 @@ export async function ask (
   signal.throwIfAborted()
   const question = randomUUID()
 
-  let settle: (allow: boolean) => void
-  const decision = new Promise<boolean>((resolve) => { settle = resolve })
+  const { promise: decision, resolve: settle } = Promise.withResolvers<boolean>()
   const deny = (): void => settle(false)
-  const unsubscribe = app.websock.subscribe(decisionsOf(question), {
-    handleInfo: (allow) => settle(allow)
-  })
+  const unsubscribe = app.websock.subscribe(decisionsOf(question), { handleInfo: settle })
   const timer = setTimeout(deny, DECISION_TIMEOUT_MS)
   signal.addEventListener('abort', deny)
 

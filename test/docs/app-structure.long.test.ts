@@ -18,19 +18,16 @@ import { namedBlocksOf, readPage } from './pages.ts'
 // Follows the guide "Structuring an app" in an empty folder, with the packed package and the npm
 // registry. The guide's files are saved unchanged.
 
-/** Node 20 has a global WebSocket only behind a flag. */
-const CLIENT_FLAGS = 'WebSocket' in globalThis ? [] : ['--experimental-websocket']
-
 const page = readPage('docs/guides/app-structure.md')
 const blocks = [...page.matchAll(/^```sh\n([^]*?)\n```$/gm)].map(([, text = '']) => text)
-const [create = '', compileAndStart = '', view = '', append = '', compileAndTest = ''] = blocks
-const [compile = '', createLog = '', start = ''] = compileAndStart.split('\n')
+const [create = '', checkAndStart = '', view = '', append = '', test = ''] = blocks
+const [check = '', createLog = '', start = ''] = checkAndStart.split('\n')
 
 const dir = mkdtempSync(join(tmpdir(), 'websock-app-structure-'))
 const project = join(dir, 'project')
 t.teardown(() => rm(dir, { recursive: true, force: true }))
 
-void t.test('the app compiles after the install commands', async (t) => {
+void t.test('the app passes the type check after the install commands', async (t) => {
   t.equal(blocks.length, 5, 'this file runs every block of commands')
   const { tarball } = await pack(dir)
   await mkdir(project)
@@ -42,11 +39,11 @@ void t.test('the app compiles after the install commands', async (t) => {
     .map((name) => name.endsWith('.tgz') ? tarball : CAMPAIGN ? name : pin(name))
   await run(`npm install --no-audit --no-fund ${packages.join(' ')}`, process.env)
   for (const { name, text } of namedBlocksOf(page)) await writeFile(join(project, name), text)
-  await t.resolves(run(compile))
+  await t.resolves(run(check))
 })
 
 void t.test("the guide's test passes", async (t) => {
-  t.match(await run(compileAndTest.replace(compile, '')), /\bpass 1\n/)
+  t.match(await run(test), /\bpass 1\n/)
 })
 
 void t.test('after a graceful shutdown, the client continues from its last line', async (t) => {
@@ -130,7 +127,7 @@ async function startApp (t: Teardown, command = start, port?: number) {
 /** Starts the terminal client. `prints` waits for the next line that contains a string. */
 function startViewer (t: Teardown, port: number) {
   const [program = '', ...args] = view.split(' ')
-  const child = spawn(program, [...CLIENT_FLAGS, ...args], {
+  const child = spawn(program, args, {
     cwd: project,
     env: { PATH: process.env['PATH'], PORT: String(port) },
     stdio: ['pipe', 'pipe', 'inherit']

@@ -17,10 +17,6 @@ import { namedBlocksOf, readPage } from './pages.ts'
 const README = readPage('README.md')
 const QUICK_START = readPage('docs/getting-started/quick-start.md')
 const CLIENT_FILE = 'fastify-websock/dist/client/index.mjs'
-/** Node 20 has a global WebSocket only behind a flag. */
-const FLAGS = 'WebSocket' in globalThis ? [] : ['--experimental-websocket']
-/** What `npx tsx` runs, in one process that a test can kill. */
-const TSX = ['--import', 'tsx', ...FLAGS]
 
 // This test installs from the npm registry, so that a package missing from the command fails it.
 void t.test('the examples run in an empty folder below another project', async (t) => {
@@ -43,13 +39,13 @@ void t.test('the examples run in an empty folder below another project', async (
   /** Starts a server, and returns its port. */
   async function serve (code: string): Promise<number> {
     await writeFile(join(project, 'server.mts'), code.replace('3001', '0'))
-    return (await startProgram(t, ['node', ...TSX, 'server.mts'], project)).port
+    return (await startProgram(t, ['node', 'server.mts'], project)).port
   }
 
   /** Runs a client of a page, and returns a function that waits for its output. */
   async function runClient (page: string, name: string, port: number) {
     await writeFile(join(project, name), blockOf(page, name).replace('3001', String(port)))
-    const client = spawn('node', [...name.endsWith('.mts') ? TSX : FLAGS, name], {
+    const client = spawn('node', [name], {
       cwd: project, env: { PATH: process.env['PATH'] }, stdio: ['ignore', 'pipe', 'inherit']
     })
     t.teardown(() => client.kill('SIGKILL'))

@@ -15,15 +15,13 @@ import { readPage, ROOT } from './pages.ts'
 import { filesByStep, type Library } from './tutorial-steps.ts'
 
 // Follows the tutorial in an empty folder. Instead of running `npm install`, it links the packages
-// that the command names from this repository. Node 20 has a global WebSocket only behind a flag.
+// that the command names from this repository.
 // Each step has its own folder in src/, so that one run of the compiler checks them all.
 
 const page = readPage('docs/getting-started/tutorial.md')
-const OLD_NODE = Number(process.versions.node.split('.')[0]) < 22
 
 const env = (variables: NodeJS.ProcessEnv = {}): NodeJS.ProcessEnv => ({
   PATH: `${process.env['PATH']}`,
-  ...(OLD_NODE ? { NODE_OPTIONS: '--experimental-websocket' } : {}),
   ...variables
 })
 
@@ -122,9 +120,9 @@ void t.test('in step 13, a client recovers after its node restarts', {
   const REDIS_URL = `redis://127.0.0.1:${(await startRedis(t)).port}`
   const first = await startNode(t, inStep(13, firstNode), { REDIS_URL })
   const second = await startNode(t, inStep(13, secondNode), { REDIS_URL })
-  const ann = startClient(t, inStep(13, `node dist/talk.js ann lobby ${first.port}`))
+  const ann = startClient(t, inStep(13, `node src/talk.ts ann lobby ${first.port}`))
   await ann.prints('(joined)')
-  const bob = startClient(t, inStep(13, `node dist/talk.js bob lobby ${second.port}`))
+  const bob = startClient(t, inStep(13, `node src/talk.ts bob lobby ${second.port}`))
   await ann.prints('(bob is online)')
 
   await first.stop()
@@ -142,9 +140,9 @@ function folderOf (step: number, library: Library): string {
   return `${library}-${step}`
 }
 
-/** Returns the last command of a block, for the compiled files of a step. */
+/** Returns the last command of a block, for the files of a step. */
 function inStep (step: number, block: string, library: Library = 'typebox'): string {
-  return lastLine(block).replace('dist/', `dist/${folderOf(step, library)}/`)
+  return lastLine(block).replace('src/', `src/${folderOf(step, library)}/`)
 }
 
 async function save (folder: string, files: ReadonlyMap<string, string>): Promise<void> {

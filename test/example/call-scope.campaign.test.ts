@@ -68,7 +68,7 @@ async function createProject (t: Test, version: string): Promise<string> {
   const project = join(folder, 'project')
   mkdirSync(project)
 
-  const pinned = ['fastify', '@fastify/request-context', '@types/node', 'tsx'].map(pin)
+  const pinned = ['fastify', '@fastify/request-context', '@types/node'].map(pin)
   const orm = [`@mikro-orm/core@${version}`, `@mikro-orm/postgresql@${version}`]
   const options = ['--prefix', project, '--no-audit', '--no-fund', '--loglevel=error']
   runNpm(project, 'install', ...options, tarball, ...pinned, ...orm)
@@ -91,7 +91,7 @@ async function connectThenChangeAccount (t: Test, project: string) {
   await postgres.query('CREATE TABLE account (id int PRIMARY KEY, balance int, is_admin boolean)')
   await postgres.query('INSERT INTO account VALUES (1, 100, true)')
   const readBalance = async () => (await postgres.query('SELECT balance FROM account'))[0].balance
-  const command = ['node', '--import', 'tsx', 'server.ts']
+  const command = ['node', 'server.ts']
   const server = await startProgram(t, command, project, { POSTGRES_URL: postgres.url })
 
   const api = apiOf(openClient(t, server.ws('/ws')))

@@ -14,8 +14,6 @@ import { pack } from '../helpers/pack.ts'
 import { untilAnswered } from '../helpers/until.ts'
 import { sendJson } from './helpers.ts'
 
-/** What `npx tsx` runs, in one process that a test can kill. */
-const TSX = ['--import', 'tsx']
 /** Without tap's variables, which would instrument a child process. */
 const env = { PATH: process.env['PATH'] }
 
@@ -49,12 +47,11 @@ async function createProject (t: Test, recipe: string): Promise<string> {
 
 void t.test('the game room, its client and its test run in an empty project', async (t) => {
   const project = await createProject(t, 'game-room')
-  const server = await startProgram(t, ['node', ...TSX, 'server.ts'], project)
+  const server = await startProgram(t, ['node', 'server.ts'], project)
   const response = await sendJson(server.http('/games'), 'POST', { x: 'ann', o: 'bob' })
   const { id } = await response.json() as { id: string }
   const play = (gameId: string, name: string) => {
-    const args = [...TSX, '--experimental-websocket', 'client.ts', gameId, name]
-    return promisify(execFile)('node', args, {
+    return promisify(execFile)('node', ['client.ts', gameId, name], {
       cwd: project, env: { ...env, SERVER_URL: server.ws('') }, timeout: 120_000
     })
   }
@@ -63,7 +60,7 @@ void t.test('the game room, its client and its test run in an empty project', as
   t.match((await play(randomUUID(), 'ann')).stdout, 'no such game')
   t.equal(await server.stop(), 0)
 
-  const args = [...TSX, '--test', '--test-reporter=tap', 'game-room.test.ts']
+  const args = ['--test', '--test-reporter=tap', 'game-room.test.ts']
   const { stdout } = spawnSync('node', args, {
     cwd: project, env, encoding: 'utf8', timeout: 120_000
   })
@@ -76,10 +73,10 @@ void t.test('the device gateway and its device run in an empty project', {
   const project = await createProject(t, 'device-gateway')
   const redis = await startRedis(t)
   const variables = { PORT: '0', REDIS_URL: `redis://127.0.0.1:${redis.port}` }
-  const startNode = () => startProgram(t, ['node', ...TSX, 'server.ts'], project, variables)
+  const startNode = () => startProgram(t, ['node', 'server.ts'], project, variables)
   const [first, second] = await Promise.all([startNode(), startNode()])
 
-  const device = spawn('node', [...TSX, 'device.ts'], {
+  const device = spawn('node', ['device.ts'], {
     cwd: project, env: { ...env, GATEWAY_URL: first.ws('') }, stdio: ['ignore', 'ignore', 'inherit']
   })
   t.teardown(() => device.kill('SIGKILL'))
@@ -121,7 +118,7 @@ void t.test('the production server runs in an empty project', {
 }, async (t) => {
   const project = await createProject(t, 'production')
   const redis = await startRedis(t)
-  const server = await startProgram(t, ['node', ...TSX, 'production.ts'], project, {
+  const server = await startProgram(t, ['node', 'production.ts'], project, {
     HOST: '127.0.0.1', PORT: '0', REDIS_URL: `redis://127.0.0.1:${redis.port}`
   })
   await untilAnswered(() => fetch(server.http('/ready')), ({ ok }) => ok)

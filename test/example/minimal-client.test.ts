@@ -15,17 +15,6 @@ const EMPTY = Object.assign(new Error('empty'), { statusCode: 422, code: 'EMPTY'
 
 const lobby = topic('lobby', { keep: { messages: 100, ms: 60_000 } })
 
-/** Like the WebSocket of Node 22.23, it emits only `error` if it never opens. */
-class SocketWithoutClose extends WebSocket {
-  #hasOpened = false
-
-  override emit (event: string | symbol, ...args: unknown[]): boolean {
-    this.#hasOpened ||= event === 'open'
-    if (event === 'close' && !this.#hasOpened) return false
-    return super.emit(event, ...args)
-  }
-}
-
 /** Starts a room with message history. */
 async function startRoom (t: Test) {
   const handled: string[] = []
@@ -54,13 +43,15 @@ async function startRoom (t: Test) {
 }
 
 /** Runs the recipe. Each attempt takes the next of `ports`, and its timers wait for the test. */
-function runClient (t: Test, ports: number[], Socket = WebSocket) {
+function runClient (t: Test, ports: number[]) {
   const sockets: WebSocket[] = []
   const printed: string[] = []
   const timers: Array<() => void> = []
-  class LocalSocket extends Socket {
+  class LocalSocket extends WebSocket {
     constructor () {
       super(`ws://127.0.0.1:${ports[sockets.length] ?? ports.at(-1)}/`)
+      // Unlike the standard class, that of `ws` throws an error that has no listener.
+      this.on('error', () => {})
       sockets.push(this)
       t.teardown(() => this.terminate())
     }
@@ -108,22 +99,18 @@ void t.test('reports an error reply', async (t) => {
   t.strictSame(printed, ['joined', 'failed: EMPTY'])
 })
 
-const SOCKETS = { 'only `error`': SocketWithoutClose, '`error` and `close`': WebSocket }
-
-for (const [events, Socket] of Object.entries(SOCKETS)) {
-  void t.test(`reconnects once after each refused attempt that emits ${events}`, async (t) => {
-    const deadPort = await findFreePort()
-    const ports = [deadPort, deadPort, (await startRoom(t)).port]
-    const { sockets, printed, say, fireTimersAfterClose } = runClient(t, ports, Socket)
-    say('hello')
-    for (const attempts of [2, 3]) {
-      await fireTimersAfterClose()
-      t.equal(sockets.length, attempts)
-    }
-    await until(() => printed.length === 2, 'no echo')
-    t.strictSame(printed, ['joined', 'lamp: hello'])
-  })
-}
+void t.test('reconnects once after each refused attempt', async (t) => {
+  const deadPort = await findFreePort()
+  const ports = [deadPort, deadPort, (await startRoom(t)).port]
+  const { sockets, printed, say, fireTimersAfterClose } = runClient(t, ports)
+  say('hello')
+  for (const attempts of [2, 3]) {
+    await fireTimersAfterClose()
+    t.equal(sockets.length, attempts)
+  }
+  await until(() => printed.length === 2, 'no echo')
+  t.strictSame(printed, ['joined', 'lamp: hello'])
+})
 
 void t.test("reconnects after a refused attempt with Node's own WebSocket", async (t) => {
   const urls = [`ws://127.0.0.1:${await findFreePort()}/`, (await startRoom(t)).url('/')]
@@ -134,9 +121,7 @@ void t.test("reconnects after a refused attempt with Node's own WebSocket", asyn
     }
     Math.random = () => 0
   `
-  // Node 20 has a global WebSocket only behind a flag.
-  const flags = 'WebSocket' in globalThis ? [] : ['--experimental-websocket', '--no-warnings']
-  const args = [...flags, '--input-type=module', '--eval', setUp + PROGRAM]
+  const args = ['--input-type=module', '--eval', setUp + PROGRAM]
   const client = spawn(process.execPath, args, { env: {}, stdio: ['ignore', 'pipe', 'inherit'] })
   t.teardown(() => client.kill('SIGKILL'))
   t.equal(await watchOutput(client.stdout)('joined'), 'joined')

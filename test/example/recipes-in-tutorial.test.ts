@@ -33,7 +33,7 @@ const recipes = readdirSync(join(ROOT, RECIPES))
 function buildTutorial (library: Library): Promise<FastifyInstance> {
   const files = filesByStep(readPage('docs/getting-started/tutorial.md'), library).at(-1)!
   function run (id: string): any {
-    const source = files.get(id.replace(/^\.\/(.+)\.js$/, '$1.ts'))
+    const source = files.get(id.replace(/^\.\//, ''))
     if (source === undefined) return load(id)
     const module = { exports: {} }
     const { code } = transformSync(source, { loader: 'ts', format: 'cjs' })
@@ -41,7 +41,7 @@ function buildTutorial (library: Library): Promise<FastifyInstance> {
     new Function('module', 'require', code)(module, run)
     return module.exports
   }
-  return run('./app.js').buildApp()
+  return run('./app.ts').buildApp()
 }
 
 async function buildZodApp (hasSerializer: boolean): Promise<FastifyInstance> {

@@ -3,11 +3,8 @@ import t from 'tap'
 import { findFreePort } from '../helpers/brokers.ts'
 import { connect } from '../helpers/client.ts'
 import { startExample } from '../helpers/example.ts'
-import { DATABASES } from '../helpers/sqlite.ts'
 
-const skip = !DATABASES.has('node:sqlite') && 'this Node has no SQLite'
-
-void t.test('the chat history survives a restart of the example server', { skip }, async (t) => {
+void t.test('the chat history survives a restart of the example server', async (t) => {
   const port = await findFreePort()
   t.teardown(() => {
     rmSync(`/tmp/websock-${process.getuid?.()}/example-${port}`, { recursive: true, force: true })
