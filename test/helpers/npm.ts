@@ -6,7 +6,7 @@ export const { lockedVersionOf, runNpm } = require('../../scripts/run-npm.js') a
 }
 
 /** The versions of the packages that the manual installs, but that are not devDependencies. */
-const OTHER_VERSIONS: Record<string, string> = { 'fastify-cli': '8.0.2', tsx: '4.23.16' }
+const OTHER_VERSIONS: Record<string, string> = { 'fastify-cli': '8.0.4' }
 
 /** Splits an argument of a printed `npm install`, such as `fastify@5` or `@types/node`. */
 export function parsePackage (argument: string): { name: string, major: string | undefined } {
