@@ -1,7 +1,7 @@
 'use strict'
 
 const { globalIgnores } = require('eslint/config')
-const { neostandard, plugins } = require('neostandard')
+const neostandard = require('neostandard')
 
 /** tap's assertions that ignore whatever their pattern, the second argument, leaves out. */
 const PARTIAL_MATCH = /^((match|has|notMatch|notHas)(Strict)?|resolveMatch|throws|rejects)$/
@@ -37,7 +37,7 @@ module.exports = [
   {
     files: ['src/**/*.ts', 'test/**/*.ts', 'example/**/*.{ts,tsx}'],
     languageOptions: { parserOptions: { projectService: true } },
-    plugins: { '@typescript-eslint': plugins['typescript-eslint'].plugin },
+    plugins: { '@typescript-eslint': neostandard.plugins['typescript-eslint'].plugin },
     rules: {
       '@typescript-eslint/no-floating-promises': 'error',
       '@typescript-eslint/no-misused-promises': [
