@@ -12,8 +12,3 @@ export function keysOf (value: object): Iterable<string | number> {
 export function isRecord (value: unknown): value is Readonly<Record<string, unknown>> {
   return isObject(value) && !Array.isArray(value)
 }
-
-/** Copies an array by index, as JSON reads it. A subclass may have its own iterator or `slice`. */
-export function copyItems (items: readonly unknown[]): unknown[] {
-  return ([] as unknown[]).concat(items)
-}

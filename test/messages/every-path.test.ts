@@ -189,6 +189,28 @@ void t.test('ArkType: the iterator of a declared array is ignored', async (t) =>
   }
 })
 
+class Unspreadable extends Array<unknown> {
+  get [Symbol.isConcatSpreadable] (): boolean { return false }
+}
+
+/** Has no `has` trap, so every index looks like a hole. */
+function lazyArrayOf (...items: unknown[]): unknown[] {
+  return new Proxy([], { get: (_target, key) => Reflect.get(items, key) })
+}
+
+for (const [format, codec] of Object.entries(CODECS)) {
+  void t.test(`${format}: an array that concat cannot copy arrives whole`, async (t) => {
+    const send = await startSender(t, typed(), codec)
+    const items = [{ toJSON: () => 1 }, 2, 3]
+    const arrays = { subclass: Unspreadable.from(items), proxy: lazyArrayOf(...items) }
+    for (const [name, data] of Object.entries(arrays)) {
+      for (const path of PATHS) {
+        t.strictSame(await send(path, { data }), { data: [1, 2, 3] }, `${name}, ${path}`)
+      }
+    }
+  })
+}
+
 /** Sends a value as a result, a stream message and a broadcast to a join. */
 async function sendFromProcedures (t: Test, schema: object, value: unknown) {
   const { peer, websock, logs } = await start(t, {

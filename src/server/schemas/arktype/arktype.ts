@@ -1,7 +1,7 @@
 import { copyFields } from '../../../wire/integer-keys.ts'
-import { copyItems, isObject } from '../../../wire/objects.ts'
+import { isObject } from '../../../wire/objects.ts'
 import { lossOf } from '../../../wire/values.ts'
-import { isAsyncFunction, isPlainObject, toJson } from '../../foreign-value.ts'
+import { copyItems, isAsyncFunction, isPlainObject, toJson } from '../../foreign-value.ts'
 import { getOrAdd } from '../../maps.ts'
 import {
   allIntegerKeyBytes, compactAll, integerKeyBytes, mayTake, TOO_MANY_INTEGER_KEYS
