@@ -11,6 +11,16 @@ const child = (...plugins: unknown[]) => async (app: FastifyInstance): Promise<v
   for (const plugin of plugins) await app.register(plugin as typeof websock)
 }
 
+void t.test('a runtime without the built-ins of Node 26 is rejected at startup', async (t) => {
+  const { app } = buildApp(t)
+  const builtIn = Object.getOwnPropertyDescriptor(WeakMap.prototype, 'getOrInsertComputed')!
+  Reflect.deleteProperty(WeakMap.prototype, 'getOrInsertComputed')
+  t.teardown(() => Reflect.defineProperty(WeakMap.prototype, 'getOrInsertComputed', builtIn))
+  await t.rejects(child(websock)(app as never), {
+    code: 'FST_WEBSOCK_UNSUPPORTED_RUNTIME', statusCode: 500, message: /requires Node 26/
+  })
+})
+
 void t.test('a second registration is rejected at startup', async (t) => {
   for (const [name, plugins] of Object.entries({
     'on the same instance': [websock, websock],
