@@ -7,7 +7,9 @@ const numbers = (count: number): number[] => [...Array(count).keys()]
 /** Collects the messages of uncaught errors until the test ends. */
 function catchUncaught (t: Test): string[] {
   const messages: string[] = []
-  process.setUncaughtExceptionCaptureCallback((error) => { messages.push((error as Error).message) })
+  process.setUncaughtExceptionCaptureCallback((error) => {
+    messages.push((error as Error).message)
+  })
   t.teardown(() => process.setUncaughtExceptionCaptureCallback(null))
   return messages
 }
