@@ -74,11 +74,12 @@ import websock from 'fastify-websock'
 import { connect } from 'fastify-websock/testing'
 import { Type } from 'typebox'
 ${BODY}`,
+  // TypeBox 1.0 cannot be loaded with `require`.
   'server.cjs': `const Fastify = require('fastify')
 const websock = require('fastify-websock')
 const { connect } = require('fastify-websock/testing')
-const { Type } = require('typebox')
-${BODY}`
+let Type
+${BODY.replace('const app =', "({ Type } = await import('typebox'))\n  const app =")}`
 }
 
 const folder = mkdtempSync(join(tmpdir(), 'fastify-websock-peers-'))
