@@ -118,12 +118,12 @@ const CONNECTIONS = {
   columns: { ours: 'fastify-websock', byHand: '@fastify/websocket', ws: 'bare ws' },
   lines: [
     ['upgrade, echo and close, per second', 'set-up'],
-    ['RSS per further idle connection, kB', 'idle-memory'],
+    ['heap per further idle connection, kB', 'idle-memory', 'heap'],
     ['heap per subscription, bytes', 'subscriptions'],
     ['CPU time per message sent by a timer, µs', 'timers'],
     ['p99 latency while another client floods, µs', 'quiet-beside-flood'],
     ['longest stall during compressed replies, ms', 'compression']
-  ].map(([workload, table]) => ({ workload, table, rows: CONNECTION_PEERS, show: 'value' }))
+  ].map(([workload, table, show = 'value']) => ({ workload, table, rows: CONNECTION_PEERS, show }))
 }
 
 const NODES = {
