@@ -71,7 +71,7 @@ void t.test('check accepts and rejects the same values as Ajv', async (t) => {
     const validate = ajv.compile({ ...schema, ...document })
     const same = fc.property(value, (message) =>
       (check(schema, message, model).length === 0) === validate(message))
-    t.doesNotThrow(() => fc.assert(same, settings), JSON.stringify(schema))
+    await t.resolves(fc.assert(same, settings), JSON.stringify(schema))
   }
 })
 
@@ -95,7 +95,7 @@ void t.test('sample returns a value that matches the schema', async (t) => {
 
 void t.test('the console indents JSON like JSON.stringify, without rounding numbers', async (t) => {
   const { indent } = await load('payload')
-  fc.assert(fc.property(fc.jsonValue(), fc.constantFrom(0, 1), (value, space) =>
+  await fc.assert(fc.property(fc.jsonValue(), fc.constantFrom(0, 1), (value, space) =>
     t.equal(indent(JSON.stringify(value, null, space)), JSON.stringify(value, null, 2))), runs(100))
   t.equal(indent('[8389766145050669870,1.0]'), '[\n  8389766145050669870,\n  1.0\n]')
 })

@@ -32,7 +32,7 @@ void t.test('parsers of YAML 1.1 and 1.2 read back the same value', async (t) =>
       })
     )
   })).value
-  fc.assert(fc.property(json, (value) => {
+  await fc.assert(fc.property(json, (value) => {
     const yaml = toYaml(value)
     // YAML cannot represent unpaired surrogates.
     const wanted = JSON.stringify(value).replace(/\\ud[89a-f]../g, '\ufffd')
