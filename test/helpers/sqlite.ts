@@ -4,9 +4,8 @@ import type { LocalEngineOptions } from '../../src/engines/local-engine.ts'
 export type SqliteClass = NonNullable<LocalEngineOptions['Database']>
 
 /**
- * The SQLite classes available for localEngine. better-sqlite3 is not a dependency, because
- * installing it can take minutes: run `npm install --no-save better-sqlite3`, or set BETTER_SQLITE3
- * to its folder.
+ * The SQLite classes available for localEngine. better-sqlite3 is not a dependency: run
+ * `npm install --no-save better-sqlite3`, or set BETTER_SQLITE3 to its folder.
  */
 export const DATABASES = findDatabases()
 

@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { createServer } from 'node:http'
+import { createServer, type Server } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import { PassThrough, Readable } from 'node:stream'
 import { setImmediate as turn } from 'node:timers/promises'
@@ -125,12 +125,7 @@ void t.test('50 requests and an upgrade share one socket without leaking listene
 })
 
 void t.test('handles an h2c offer that a secondary server forwards as plain HTTP', async (t) => {
-  const { server } = (await start(t)).app
-  // For `localhost`, Fastify starts such a server for each further address.
-  const secondary = createServer().on('upgrade', server.emit.bind(server, 'upgrade'))
-  await once(secondary.listen(0, '127.0.0.1'), 'listening')
-  t.teardown(() => { secondary.close() })
-  const { port } = secondary.address() as AddressInfo
+  const port = await startSecondary(t, (await start(t)).app.server)
 
   const client = await connectRaw(t, port)
   client.write(Buffer.concat([
@@ -244,3 +239,26 @@ void t.test('responds with 431 to more headers than Node reads', async (t) => {
   t.match(answer, { status: 431, body: /FST_WEBSOCK_TOO_MANY_HEADERS|Exceeded maximum allowed/ })
   t.strictSame(called, [])
 })
+
+void t.test('a forwarded request with too many headers is not replayed', async (t) => {
+  const called: string[] = []
+  const { app } = await startServer(t, (app) => {
+    app.get('/admin', () => { called.push('admin') })
+    app.post('/post', () => { called.push('post') })
+  })
+  // Without its Content-Length, the body would count as a second request.
+  const smuggled = 'GET /admin HTTP/1.1\r\nHost: a\r\n\r\n'
+  const many = Object.fromEntries(Array.from({ length: 1100 }, (_, i) => [`a${i}`, '']))
+  const headers = { ...many, Upgrade: 'foo', 'Content-Length': String(smuggled.length) }
+  const post = handshake('/post', headers, 'POST /post HTTP/1.1') + smuggled
+  t.match(await exchange(t, await startSecondary(t, app.server), post), { status: 431 })
+  t.strictSame(called, [])
+})
+
+/** For `localhost`, Fastify starts such a server for each further address. Returns its port. */
+async function startSecondary (t: Teardown, main: Server): Promise<number> {
+  const secondary = createServer().on('upgrade', main.emit.bind(main, 'upgrade'))
+  await once(secondary.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => { secondary.close() })
+  return (secondary.address() as AddressInfo).port
+}
