@@ -11,6 +11,12 @@ type MessageIdPart = string | number | null | undefined
  *
  * The message has no id if any part is `undefined`, or if the last part is `null` or `''`. In an
  * earlier part, such as an optional tenant, `null` and `''` are ordinary values.
+ *
+ * So with `[null, ref]`, all anonymous clients share one set of ids. If your clients count their
+ * refs instead of choosing random ones, use a session id in place of `null`.
+ *
+ * All processes know an id if the engine stores history. Without an engine, or with a custom log
+ * that lacks `appendOnce`, only one process does, and it remembers 250,000 for all topics together.
  */
 export type MessageId = MessageIdPart | readonly MessageIdPart[]
 
