@@ -2,7 +2,6 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { RECIPES } from '../docs/pages.ts'
 import { findCodeBlock } from '../example/helpers.ts'
 import { createFolder, findFreePort } from '../helpers/brokers.ts'
 import { killAtExit } from '../helpers/server-process.ts'
@@ -16,7 +15,7 @@ export interface Haproxy {
   countFailedChecks (): Promise<number[]>
 }
 
-/** Starts an HAProxy with the health check of the production recipe. It retries no request. */
+/** Starts an HAProxy with the health check of the manual. It retries no request. */
 export async function startHaproxy (t: Teardown, ports: readonly number[]): Promise<Haproxy> {
   const port = await findFreePort()
   const file = join(createFolder(t), 'haproxy.cfg')
@@ -32,7 +31,7 @@ export async function startHaproxy (t: Teardown, ports: readonly number[]): Prom
       stats uri /stats
       default_backend app
     backend app
-      ${findCodeBlock(`${RECIPES}/production.md`, 'httpchk')}
+      ${findCodeBlock('docs/deployment/reverse-proxies.md', 'httpchk')}
       ${ports.map((each) => `server node-${each} 127.0.0.1:${each}`).join('\n')}\n`)
   const child = spawn('haproxy', ['-q', '-f', file], { stdio: ['ignore', 'inherit', 'inherit'] })
   killAtExit(child)
