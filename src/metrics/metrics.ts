@@ -13,7 +13,12 @@ import { METRICS, POLLING_METRICS, PROCEDURE_METRICS, type Metric } from './desc
 
 /** The options of `websockMetrics`. */
 export interface WebsockMetricsOptions {
-  /** The application's prom-client registry, such as its default `register`. */
+  /**
+   * The application's prom-client registry, such as its default `register`.
+   *
+   * A registry of `@prometheus-io/client`, which fastify-metrics uses since version 14, works too.
+   * Still install `prom-client`, and in TypeScript cast the registry `as never`.
+   */
   readonly registry: Registry
   /** The prefix of all metric names: letters, digits and `_`. Default: `websocket_`. */
   readonly prefix?: string
@@ -40,6 +45,9 @@ const OPTIONS = {
 /**
  * A Fastify plugin that exposes `app.websock.stats()` as prom-client metrics. They are read on each
  * scrape, and removed from the registry by `app.close()`.
+ *
+ * prom-client's `AggregatorRegistry` sums the metrics of workers, except for a few gauges of which
+ * it reports the worst value.
  *
  * Throws FST_WEBSOCK_METRIC_EXISTS, and registers nothing, if one of the names is taken.
  *
