@@ -3,8 +3,8 @@ import jwt from '@fastify/jwt'
 import t, { type Test } from 'tap'
 import { WebSocket } from 'ws'
 import { openClient, startPlugin } from '../example/helpers.ts'
-import { connect, refused } from '../helpers/client.ts'
-import { buildApp, echo, startServer, type TestServer } from '../helpers/server.ts'
+import { connect } from '../helpers/client.ts'
+import { buildApp, startServer, type TestServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 import { runBlock, startBlock } from './run-block.ts'
 
@@ -70,23 +70,6 @@ void t.test('the client of the guide refreshes its token for another verifier', 
   })
   await until(() => countAccepted(app) === 1)
   t.strictSame(logs, [])
-})
-
-void t.test('the hook of the guide admits a token only to ws.authenticate', async (t) => {
-  const { app, url } = await startServer(t, async (app) => {
-    await app.register(jwt, { secret: SECRET })
-    await runBlock(GUIDE, 'websockToken', { app })
-    await runBlock(GUIDE, 'jwtVerify', { app })
-    app.get('/unported', { websocketHandler: echo })
-  })
-  const token = app.jwt.sign({ sub: 'ann' }, { expiresIn: '1h' })
-  openClient(t, url('/ws'), { auth: { user: 'ann', getToken: () => token } })
-  await until(() => countAccepted(app) === 1)
-
-  const protocols = ['websock-user.ann', 'websock-token.unchecked']
-  // Its `init` relies on the hook, so it must not run for a stranger.
-  t.equal((await refused(url('/unported'), { protocols })).status, 401)
-  t.equal((await refused(url('/ws'))).status, 401)
 })
 
 /** Returns the headers of Ann, with a token that expires in this many seconds. */

@@ -10,6 +10,8 @@ import { test } from '../pubsub/frozen-clock.ts'
 import { readPage } from './pages.ts'
 import { runCode } from './run-block.ts'
 
+// It checks the signal, because a close drops the messages that a shutdown or a disconnect would
+// still handle.
 const LAST_LINE = /end the task with `(.+?)`/.exec(readPage('docs/guides/background-jobs.md'))![1]!
 const HANDLING_MS = 100
 

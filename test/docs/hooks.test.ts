@@ -1,14 +1,43 @@
 // Runs the advice of the guide "Hooks and origin checks".
+import jwt from '@fastify/jwt'
 import t, { type Test } from 'tap'
 import websock from '../../src/index.ts'
-import { findCodeBlock } from '../example/helpers.ts'
+import { findCodeBlock, openClient } from '../example/helpers.ts'
 import { connect, refused } from '../helpers/client.ts'
 import { buildApp, echo, listen, startServer } from '../helpers/server.ts'
+import { until } from '../helpers/until.ts'
 import { runCode } from './run-block.ts'
+
+interface Claims { sub: string, exp: number }
 
 const GUIDE = 'docs/guides/hooks-and-origin.md'
 const ON_SEND = findCodeBlock(GUIDE, 'onSend')
 const ORIGINS = findCodeBlock(GUIDE, 'checkOrigin')
+
+void t.test('the global hook admits a token only to ws.authenticate', async (t) => {
+  const users: string[] = []
+  const { app, url } = await startServer(t, async (app) => {
+    await app.register(jwt, { secret: 'a secret of more than 32 characters' })
+    await runCode(findCodeBlock(GUIDE, 'websockToken'), { app })
+    app.get('/ws', {
+      websocketHandler: {
+        async init ({ request }, ws) {
+          const { sub } = await ws.authenticate(() => request.jwtVerify<Claims>())
+          users.push(sub)
+        }
+      }
+    })
+    app.get('/unported', { websocketHandler: echo })
+  })
+  const token = app.jwt.sign({ sub: 'ann' }, { expiresIn: '1h' })
+  openClient(t, url('/ws'), { auth: { user: 'ann', getToken: () => token } })
+  await until(() => users.includes('ann'))
+
+  const protocols = ['websock-user.ann', 'websock-token.unchecked']
+  // Its `init` relies on the hook, so it must not run for a stranger.
+  t.equal((await refused(url('/unported'), { protocols })).status, 401)
+  t.equal((await refused(url('/ws'))).status, 401)
+})
 
 void t.test('the onSend hook wraps HTTP responses, and lets upgrades pass', async (t) => {
   const { app, url } = await startWithHook(t, ON_SEND)
