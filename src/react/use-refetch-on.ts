@@ -23,8 +23,11 @@ export interface UseRefetchOnOptions
 }
 
 /**
- * Runs `refetchOn` while the component is mounted. Mount it above every loading state, because
- * each new join refetches the queries.
+ * Runs `refetchOn` while the component is mounted, and starts over when `queryClient`, `only` or
+ * `throttleMs` changes.
+ *
+ * Mount it above every loading state. Each new join refetches the queries, so below one it would
+ * refetch a failing query for ever.
  *
  * @example
  * const { status } = useRefetchOn(api.changes, undefined, { queryClient: useQueryClient() })

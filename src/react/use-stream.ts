@@ -40,6 +40,10 @@ export function useStream<Input, Message> (
  * Reads a stream while the component is mounted, and starts over when the content of the input
  * changes. Unmounting cancels it on the server.
  *
+ * In StrictMode, the server still receives the call once. When hot reloading or `<Activity>` runs
+ * the effects again, an unfinished stream starts over. `restart` and `stop` are the same functions
+ * at every render.
+ *
  * @example
  * const { value } = useStream(api.summarize, { boardId }, {
  *   initial: '',

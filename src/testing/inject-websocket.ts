@@ -13,6 +13,9 @@ export interface InjectWebSocketOptions {
  * Returns a class for the `WebSocket` option of the real client. Its connections reach the app in
  * memory, so the app need not listen. Hooks, validation and timers are the real ones.
  *
+ * The client's URL may be only a path. Otherwise its host becomes the `Host` header. Messages are
+ * not compressed. If the app fails to start, the client closes at its next attempt with that error.
+ *
  * @example
  * const WebSocket = injectWebSocket(app, { headers: { cookie: 'session=ann' } })
  * const client = connect<Contract>('/ws', { WebSocket })

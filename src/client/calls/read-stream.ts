@@ -27,6 +27,9 @@ const MIN_DOWNLOAD_MS = 250
  * Calls a stream when the loop starts. Leaving the loop cancels it. If the connection is lost, the
  * loop throws a `ClientError` after the messages that have arrived: a stream is never run again.
  *
+ * If the handler throws, the loop throws a `ReplyError` after the earlier messages. The generator's
+ * return value is not sent. A slow loop slows down only its own stream.
+ *
  * @example
  * for await (const token of readStream(api.assistant.summarize, { boardId })) append(token)
  */

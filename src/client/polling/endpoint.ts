@@ -5,6 +5,8 @@ export interface PollingOptions {
   /**
    * Headers for every HTTP request, such as `authorization`. Each attempt reads the object again.
    * They are not passed to the WebSocket class, and `accept` cannot be replaced.
+   *
+   * Credentials in the URL are sent as Basic authentication, unless this has `authorization`.
    */
   readonly headers?: Readonly<Record<string, string>> | undefined
 }

@@ -6,6 +6,9 @@ import { findPathLength } from './query-key.ts'
 /**
  * Names cached queries, such as `{ path: 'tickets' }` or `{ path: 'tickets.get', input: { id } }`.
  * `QueryFilter<typeof procedures>` checks both fields against the procedures.
+ *
+ * A query is skipped only if its input has the same field with a different string, number or
+ * boolean. Arrays and dates are not compared. A malformed filter matches every query.
  */
 export type QueryFilter<Procedures = unknown> = unknown extends Procedures
   ? {
