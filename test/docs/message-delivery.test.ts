@@ -1,4 +1,4 @@
-// Runs the examples of the guide "Message delivery", and the receipts of the wire protocol.
+// Runs the client guide's examples of failed and resent messages, and the receipts of the protocol.
 import t, { type Test } from 'tap'
 import { typed } from '../../src/index.ts'
 import { findCodeBlock, openClient, type AnyClient } from '../example/helpers.ts'
@@ -7,7 +7,7 @@ import { startRoute, startUntyped } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
 import { runBlock, runCode } from './run-block.ts'
 
-const PAGE = 'guides/message-delivery'
+const PAGE = 'guides/client'
 const TOKEN = 'websock-handover=4821r'
 
 void t.test('a failed scan is reported, and the next one runs on a new connection', async (t) => {
@@ -53,6 +53,20 @@ for (const { title, nextId, resent, printed: expected } of [
     t.strictSame(printed, [['May not be saved:', { fails: true }], ...expected])
   })
 }
+
+void t.test('an edit that was queued offline never reaches another document', async (t) => {
+  const { url, handled } = await startRecorder(t, () => false)
+  const { scope, printed } = createScope(t, url)
+  // This runs before the first connection opens.
+  const actions = "edit('x'); openDocument('b'); edit('y')"
+  const block = findCodeBlock(`docs/${PAGE}.md`, '/editor')
+  await runCode(`${block}\n${actions}`, { ...scope, documentId: 'a' })
+
+  await until(() => handled.some(({ text }) => text === 'y'))
+  const opened = { event: 'open', documentId: 'b' }
+  t.strictSame(handled, [opened, opened, { event: 'edit', documentId: 'b', text: 'y' }])
+  t.strictSame(printed, [['Not saved:', { event: 'edit', documentId: 'a', text: 'x' }]])
+})
 
 void t.test('the server sends the receipts that the wire protocol shows', async (t) => {
   const lines = findCodeBlock('docs/reference/wire-protocol.md', TOKEN).trimEnd().split('\n')
