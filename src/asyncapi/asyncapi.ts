@@ -15,6 +15,8 @@ import { toYaml } from './yaml.ts'
  *
  * Startup fails with FST_WEBSOCK_UNDESCRIBABLE if a route's schema cannot be converted.
  *
+ * Routes may be declared before or after it. Operations are named from the server's point of view.
+ *
  * @example
  * await app.register(websock)
  * await app.register(asyncapi, {

@@ -21,6 +21,9 @@ export interface AsyncApiOptions {
   /**
    * Returns the schema, URL and procedures to document for a route. Use it to convert schemas that
    * are not JSON Schema, to add descriptions, or to omit a procedure.
+   *
+   * An omitted procedure can still be called. To convert zod 3, use a package such as
+   * `zod-to-json-schema`.
    */
   readonly transform?: (route: DescribedRoute) => {
     readonly schema: FastifySchema
@@ -32,7 +35,11 @@ export interface AsyncApiOptions {
   readonly hide?: (route: DescribedRoute) => boolean
   /** Names the components of schemas with an `$id`. Default: the last segment of the id. */
   readonly refResolver?: { readonly buildLocalReference: BuildLocalReference }
-  /** The path of the console, such as `/docs`. Without it, nothing is served. */
+  /**
+   * The path of the console, such as `/docs`. Without it, nothing is served.
+   *
+   * The console sends the browser's cookies with the upgrade request, but cannot add other headers.
+   */
   readonly routePrefix?: string
 }
 

@@ -20,7 +20,7 @@ function nameByRoute ({ method, url, httpPart, httpStatus }: Definition): string
   return `${method} ${url} ${httpPart ?? httpStatus}`
 }
 
-/** Follows the advice of docs/reference/schemas.md. */
+/** Follows the advice in the docblock of `schema.websocket`. */
 function nameWithHash (definition: Definition): string {
   const { method, httpPart, httpStatus, schema } = definition
   const isMessage = (method === 'GET' && httpPart === 'body') || httpStatus === 'websocket'

@@ -16,8 +16,8 @@ export function isTypeToken (schema: unknown): schema is TypeToken<unknown> {
 /**
  * Declares a TypeScript type in place of a schema.
  *
- * Nothing is validated or stripped at run time. Used for `receive`, it lets the client send
- * anything that the codec can decode.
+ * Nothing is validated or stripped at run time. Used for `receive` or `input`, it lets the client
+ * send anything that the codec can decode.
  *
  * @example
  * schema: {
