@@ -19,7 +19,7 @@ const BUILT_NAME = /(?:=|=>|return) `(?<name>[a-z ]+ \$\{[^`]+)`/g
 const SHARED = {
   // These have the same messages.
   'access *': [
-    'docs/guides/authorization.md', 'docs/reference/procedures.md', 'docs/reference/server-api.md'
+    'docs/guides/authorization.md', 'docs/reference/server-api.md'
   ],
   'inbox *': ['docs/guides/broadcasting.md', 'example/recipes/workers.md'],
   'orders, with history': ['example/recipes/outbox.ts', 'example/recipes/postgres-orders.ts'],
