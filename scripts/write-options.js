@@ -1,6 +1,7 @@
 'use strict'
 
 // Generates the option lists of the manual from the docblocks of the options' interfaces.
+// The page shows only the first paragraph of each docblock, and editors show the rest.
 //
 // A list is written between `<!-- options: FILE INTERFACE … -->` and `<!-- end -->`.
 const { readFileSync, writeFileSync } = require('node:fs')
@@ -62,9 +63,12 @@ function readOptions (file, interfaceName, prefix = '') {
 }
 
 function describe (name, type, docblock) {
-  const text = ts.getTextOfJSDocComment(docblock?.comment)?.replace(/\s+/g, ' ').trim()
+  const [summary] = (ts.getTextOfJSDocComment(docblock?.comment) ?? '').split(/\n\s*\n/)
+  const text = summary.replace(/\s+/g, ' ').trim()
   const [, effect, byDefault] = /^(.*) Default (.*)\.$/.exec(text) ?? []
-  if (byDefault === undefined) throw new Error(`${name}: the docblock must end with "Default …."`)
+  if (byDefault === undefined) {
+    throw new Error(`${name}: the first paragraph of the docblock must end with "Default …."`)
+  }
   return { name, type: type.replaceAll('readonly ', ''), byDefault, effect }
 }
 
