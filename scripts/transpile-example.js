@@ -8,7 +8,8 @@ const { transformSync } = require('esbuild')
 const folder = join(__dirname, '../example')
 const target = join(folder, 'dist')
 for (const name of readdirSync(folder, { recursive: true })) {
-  if (!name.endsWith('.ts') || name.startsWith('dist')) continue
+  // The production app is an ES module project, which Node runs as it is.
+  if (!name.endsWith('.ts') || /^(dist|production)/.test(name)) continue
   const options = { loader: 'ts', format: 'cjs', platform: 'node', target: 'es2022' }
   const { code } = transformSync(readFileSync(join(folder, name), 'utf8'), options)
   const path = join(target, name.replace(/ts$/, 'js'))

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { cp, mkdir } from 'node:fs/promises'
 import { join, relative } from 'node:path'
-import { PACKED_PAGES, RECIPES, ROOT } from '../docs/pages.ts'
+import { PACKED_PAGES, PRODUCTION_APP, RECIPES, ROOT } from '../docs/pages.ts'
 import { runNpm } from './npm.ts'
 
 /**
@@ -16,7 +16,9 @@ export async function pack (dir: string) {
   }
   await cp(join(ROOT, 'dist'), join(stage, 'dist'), { recursive: true, filter: hasSource })
   await cp(join(ROOT, 'docs/images'), join(stage, 'docs/images'), { recursive: true })
-  await cp(join(ROOT, RECIPES), join(stage, RECIPES), { recursive: true })
+  for (const folder of [RECIPES, PRODUCTION_APP]) {
+    await cp(join(ROOT, folder), join(stage, folder), { recursive: true })
+  }
   const options = ['--json', '--ignore-scripts', '--pack-destination', dir]
   const [{ filename }] = JSON.parse(runNpm(stage, 'pack', ...options))
   return { tarball: join(dir, filename) }

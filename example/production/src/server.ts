@@ -1,19 +1,16 @@
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import Fastify from 'fastify'
-import websock from 'fastify-websock'
-import { redisEngine } from 'fastify-websock/redis'
-import { createClient } from 'redis'
+import { setUp } from './app.ts'
 
-const { HOST = '0.0.0.0', PORT = '3000', REDIS_URL = 'redis://127.0.0.1:6379' } = process.env
-const app = Fastify({ logger: true })
+const { HOST = '0.0.0.0', PORT = '3000', TRUST_PROXY = 'loopback' } = process.env
+const app = Fastify({ logger: true, trustProxy: TRUST_PROXY })
 // The listeners stay, because some supervisors send the signal twice.
 const signal = new Promise((resolve) => process.on('SIGTERM', resolve).on('SIGINT', resolve))
 let hasBeenReady = false
 let isStopping = false
 
 async function run (): Promise<void> {
-  await app.register(websock, { engine: redisEngine(createClient({ url: REDIS_URL })) })
   // Not `async`, which would delay every reply, including a hook's 401.
   app.addHook('onSend', (_request, reply, _payload, done) => {
     if (isStopping) {
@@ -21,15 +18,15 @@ async function run (): Promise<void> {
     }
     done()
   })
+  await setUp(app)
   app.get('/ready', async (_request, reply) => {
-    // All nodes share Redis, so a check that followed its state would remove them all together.
+    // All nodes share the broker, so a check that followed its state would remove them all.
     hasBeenReady ||= await app.websock.engineReady({ timeoutMs: 2000 })
     return reply.code(hasBeenReady && !isStopping ? 200 : 503).send()
   })
-  // … your routes
 
   await app.ready()
-  hasBeenReady = await app.websock.engineReady() // waits up to 10 s for Redis
+  hasBeenReady = await app.websock.engineReady() // waits up to 10 s for the broker
   await app.listen({ host: HOST, port: Number(PORT) })
 
   await signal

@@ -1,0 +1,34 @@
+import jwt from '@fastify/jwt'
+import postgres from '@fastify/postgres'
+import type { FastifyInstance } from 'fastify'
+import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
+import websock from 'fastify-websock'
+import { postgresEngine } from 'fastify-websock/postgres'
+import { z } from 'zod'
+import { route } from './route.ts'
+
+const Environment = z.object({ DATABASE_URL: z.string(), JWT_SECRET: z.string().min(32) })
+
+export async function setUp (app: FastifyInstance): Promise<void> {
+  const { DATABASE_URL, JWT_SECRET } = Environment.parse(process.env)
+
+  app.setValidatorCompiler(validatorCompiler)
+  app.setSerializerCompiler(serializerCompiler)
+  await app.register(jwt, { secret: JWT_SECRET })
+  await app.register(postgres, {
+    connectionString: DATABASE_URL,
+    connectionTimeoutMillis: 5000,
+    statement_timeout: 10_000,
+    // Frees the locks of a node that has vanished in the middle of a transaction.
+    idle_in_transaction_session_timeout: 10_000
+  })
+  await app.register(websock, {
+    engine: postgresEngine(app.pg),
+    maxConnections: 10_000,
+    maxConnectionsPerKey: 100,
+    maxMessageBytes: 16_384,
+    rateLimit: { messages: 500, bytes: 1_000_000, intervalMs: 5000, over: 'wait' }
+  })
+
+  app.get('/ws', route)
+}

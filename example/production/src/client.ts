@@ -1,0 +1,22 @@
+import {
+  ClientError, connect, createApi, ReplyError, type AuthOptions
+} from 'fastify-websock/client'
+import type { Contract } from './route.ts'
+
+export function openClient (url: string, auth: AuthOptions) {
+  const client = connect<Contract>(url, { auth })
+  return { client, api: createApi(client) }
+}
+
+export type Api = ReturnType<typeof openClient>['api']
+
+/** Tells the user what is known about a write that has failed. */
+export function describeFailure (error: unknown): string {
+  if (error instanceof ReplyError && error.statusCode < 500) {
+    return `Rejected: ${error.message}`
+  }
+  if (error instanceof ClientError && !error.sent) {
+    return 'Not saved'
+  }
+  return 'This may or may not be saved'
+}
