@@ -34,6 +34,7 @@ interface AuctionOptions {
 export const auction: FastifyPluginAsyncTypebox<AuctionOptions> = async (app, options) => {
   const { db, openMs = 60_000 } = options
   const lots = new RoomStore<LotState>(db, {
+    // Reading a lot creates it. In a real app, throw a 404 for unknown lots, and delete old rows.
     create: () => ({ price: 0, bidder: null, dueAt: Date.now() + openMs }),
     onTimer: (lot) => ({ ...lot, dueAt: null }),
     onSaved: (id, lot) => app.websock.broadcast(`lot ${id}`, lot)
@@ -86,6 +87,7 @@ export const auction: FastifyPluginAsyncTypebox<AuctionOptions> = async (app, op
 }
 
 function placeBid (lot: LotState, bidder: string, amount: number): LotState {
+  // A repeated bid succeeds if it is still the highest, and gets a 409 otherwise.
   const isRetry = lot.bidder === bidder && lot.price === amount
   if (isRetry) {
     return lot

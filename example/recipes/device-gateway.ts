@@ -6,7 +6,13 @@ import { DeviceMessage, jsonAndBytes, type Chunk, type Reading } from './device-
 export interface GatewayOptions {
   readonly isDeviceToken: (deviceId: string, token: string) => Promise<boolean>
   readonly isOperatorToken: (token: string) => Promise<boolean>
+  /**
+   * A device's old and new connection can save at the same time, so order readings by `measuredAt`.
+   * With `deviceId`, that also identifies a duplicate. If a device keeps sending more than twice as
+   * fast as this saves, a deploy loses readings, whatever its time limit.
+   */
   readonly saveReading: (deviceId: string, reading: Static<typeof Reading>) => Promise<void>
+  /** Chunks can arrive out of order too, so write each one at its `offset`. */
   readonly saveChunk: (deviceId: string, chunk: Static<typeof Chunk>) => Promise<void>
   /** How long an HTTP request waits for the device's answer. Default: 5,000. */
   readonly commandTimeoutMs?: number
@@ -34,7 +40,7 @@ export const deviceGateway: FastifyPluginAsyncTypebox<GatewayOptions> = async (a
     },
     websocketOptions: {
       codec: jsonAndBytes,
-      maxMessageBytes: 32_768,
+      maxMessageBytes: 32_768, // A larger frame closes the connection with 1009.
       heartbeatIntervalMs: 15_000,
       heartbeatTimeoutMs: 10_000
     },
@@ -99,6 +105,8 @@ export const deviceGateway: FastifyPluginAsyncTypebox<GatewayOptions> = async (a
   }, async ({ params, body }, reply) => {
     const [newest] = connectionsOf(params.deviceId)
     if (newest === undefined) {
+      // In a broker outage, the devices of other nodes count as offline too. To tell the caller,
+      // respond with 503 while `app.websock.stats().engine?.connected` is false.
       return reply.code(409).send({ message: 'The device is offline' })
     }
     const device = app.websock.ref(newest.address)

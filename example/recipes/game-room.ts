@@ -18,6 +18,7 @@ export type GameRoute = ReturnType<typeof buildRoute>
 
 /** `POST /games` creates a game. Its players and spectators connect to `/games/:id`. */
 export const gameRoom: FastifyPluginAsyncTypebox = async (app) => {
+  // An engine shares broadcasts between processes, but not this map.
   const games = new Map<string, Game>()
 
   // This runs after the last `terminate`, so it also stops the grace periods that those start.

@@ -34,7 +34,10 @@ export type Update = Static<typeof Snapshot> | Static<typeof Pointers>
 
 export interface GameOptions {
   readonly names: Readonly<Record<Mark, string>>
-  /** Called with each message for everybody in the room. */
+  /**
+   * Called with each message for everybody in the room. Hidden information, such as a hand of
+   * cards, needs a topic for each player instead.
+   */
   readonly onUpdate: (update: Update) => void
   /** Called when the game has not started in `START_MS`, or has been over for `KEEP_RESULT_MS`. */
   readonly onExpire: () => void
@@ -64,6 +67,9 @@ const LINES = [
 /**
  * One game of tic-tac-toe: the state that its connections share, and its timers.
  * Every method is synchronous, so no other message or timer can interrupt a change.
+ *
+ * An error in one of these timers is an uncaught exception. If you add work that can fail there,
+ * such as saving the result, catch its errors.
  */
 export class Game {
   readonly #options: GameOptions

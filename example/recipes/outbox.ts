@@ -6,6 +6,7 @@ import type { Pool } from 'pg'
 interface OrderChanged { event: 'order', id: number, status: string }
 interface OutboxRow { id: string, json: string }
 
+// Every follower receives all orders. If customers follow their own, store a topic with each row.
 export const orders = topic<{ Message: OrderChanged }>('orders', {
   keep: { messages: 1_000, ms: 120_000 }
 })
@@ -34,6 +35,7 @@ export const outboxRelay: FastifyPluginAsync<{ db: Pool }> = async (app, { db })
 
   /** Resolves with true if more rows may be waiting. */
   async function relayBatch (): Promise<boolean> {
+    // Do not continue from the last id, which would skip a transaction that commits late.
     // The casts make the result independent of the app's type parsers.
     const { rows } = await db.query<OutboxRow>(
       'SELECT id::text, message::text AS json FROM outbox ORDER BY outbox.id LIMIT $1', [BATCH_SIZE]

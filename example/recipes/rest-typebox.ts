@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import swagger from '@fastify/swagger'
-import type { TypeBoxTypeProvider } from '@fastify/type-provider-typebox'
+import { TypeBoxValidatorCompiler, type TypeBoxTypeProvider } from '@fastify/type-provider-typebox'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { createCaller, createProcedure, type Caller } from 'fastify-websock'
 import { Type, type Static } from 'typebox'
@@ -64,6 +64,11 @@ interface BooksOptions {
 }
 
 export async function books (app: FastifyInstance, { authenticate }: BooksOptions): Promise<void> {
+  // Another library's compilers would accept these schemas, and then fail each request.
+  const { validatorCompiler = TypeBoxValidatorCompiler, serializerCompiler } = app
+  if (validatorCompiler !== TypeBoxValidatorCompiler || serializerCompiler !== undefined) {
+    throw new Error('These routes need compilers for JSON Schema. With zod, use rest-zod.ts')
+  }
   app.setErrorHandler(handleError)
   await app.register(swagger, { openapi: {} })
   const routes = app.withTypeProvider<TypeBoxTypeProvider>()

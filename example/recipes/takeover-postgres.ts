@@ -74,6 +74,7 @@ export const takeoverPostgres: FastifyPluginAsyncTypebox<{ db: Pool }> = async (
         return ws.ok({ name, progress: await players.takeOver(name) })
       },
       procedures: { walk, pay },
+      // Raise `terminateTimeoutMs` if these queries can take more than 5 s.
       async terminate (_reason, state, ws) {
         // There is no state if `init` has rejected the connection.
         if (state !== undefined) {

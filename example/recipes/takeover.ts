@@ -53,6 +53,8 @@ export const takeover: FastifyPluginAsyncTypebox = async (app) => {
         const previous = player.address
         player.address = ws.id
         if (previous !== undefined) {
+          // If this exceeds `initTimeoutMs`, this connection closes with 1011, and its client
+          // tries again.
           await app.websock.ref(previous).replace()
         }
         return ws.ok({ player, steps: player.steps })

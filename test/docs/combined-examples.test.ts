@@ -10,7 +10,7 @@ import { buildApp, listen, startServer, type App, type Teardown } from '../helpe
 import { until } from '../helpers/until.ts'
 import { readPage } from './pages.ts'
 import { procedure } from './procedure-blocks.ts'
-import { loadModule, readCookieRecipe } from './published-code.ts'
+import { loadModule } from './published-code.ts'
 import { runBlock, runCode } from './run-block.ts'
 
 const { asyncapi } = require('fastify-websock/asyncapi')
@@ -23,7 +23,7 @@ for (const prefix of ['', '/api', '/api/']) {
     const isStaff = (request: FastifyRequest) => request.jwtVerify().then(() => true, () => false)
     const { app, url } = await startWithRecipes(t, (root) => root.register(async (app) => {
       await runBlock('guides/asyncapi', 'isStaff', { app, asyncapi, isStaff })
-      await app.register(fastifyPlugin(loadModule(readCookieRecipe('typebox')).auth), AUTH_OPTIONS)
+      await app.register(fastifyPlugin(loadPlugin('recipes/auth')), AUTH_OPTIONS)
       app.get('/docs-archive', async () => 'public')
     }, { prefix }))
     const base = prefix.replace(/\/$/, '')
@@ -58,23 +58,16 @@ for (const prefix of ['', '/ws', '/ws/']) {
   })
 }
 
-void t.test('the cookie recipe works with its changes for zod', async (t) => {
+void t.test("the cookie recipe works in an app with zod's compilers", async (t) => {
   const { app, url } = await startWithRecipes(t, async (app) => {
     useZod(app)
-    await app.register(loadModule(readCookieRecipe('zod')).auth, AUTH_OPTIONS)
+    await app.register(loadPlugin('recipes/auth'), AUTH_OPTIONS)
   })
   const { cookies } = await app.inject({ url: '/login', ...LOGIN })
   const headers = { cookie: `token=${cookies[0]!.value}` }
   const ann = await connect(t, url('/ws/me'), { headers })
 
   t.strictSame(await ann.askJson({ $call: 'whoami', ref: '1' }), { $reply: '1', result: 'ann' })
-})
-
-void t.test('without those changes, an app with zod does not start', async (t) => {
-  await t.rejects(startWithRecipes(t, async (app) => {
-    useZod(app)
-    await app.register(loadPlugin('recipes/auth'), AUTH_OPTIONS)
-  }), { message: /whoami/ })
 })
 
 void t.test('ending a room removes the members who follow its history', async (t) => {

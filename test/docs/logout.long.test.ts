@@ -10,7 +10,8 @@ import { untilAnswered } from '../helpers/until.ts'
 
 /** The blocks that create a client, and the code that logs out of each. */
 const MODULES = [
-  ['docs/guides/authentication.md', '[account.ts]', 'window.leave = logOut'],
+  ['example/recipes/login.md', '[login.ts]', `
+    window.leave = () => logOut().then(() => location.replace('/login'))`],
   ['docs/guides/react.md', '[api.ts]', 'window.leave = () => loadPage("/login")'],
   ['docs/guides/react.md', '[ssr-api.ts]', 'window.leave = () => loadPage("/login")'],
   ['docs/guides/react.md', '[session.tsx]', `
@@ -21,6 +22,8 @@ const MODULES = [
 const LOGIN_PAGE = `
   <form><input name="name" value="ann"><input name="password"><button>Log in</button></form>
   <button id="log-out">Log out</button><p role="alert"></p>`
+const LOGGED_IN_PAGE = `
+  <html data-user="ann"><body>${LOGIN_PAGE}<script>localStorage.user = user = 'ann'</script>`
 
 void t.test('the Back button', { skip: skipWithout('chromium'), timeout: 280_000 }, async (t) => {
   for (const [page, name, setup] of MODULES) {
@@ -32,10 +35,10 @@ void t.test('the Back button', { skip: skipWithout('chromium'), timeout: 280_000
         window.client = client`)
       const received: string[] = []
       const { http } = await startServer(t, (app) => {
-        servePage('<html data-user="ann"><body><script>user = "ann"</script>', script)(app)
+        servePage(LOGGED_IN_PAGE, script)(app)
         app.get('/login', async () => 'Log in')
         app.post('/logout', async () => '')
-        app.get('/ws', {
+        app.get('/ws*', {
           websocketHandler: {
             async init (_args, ws) { await ws.authenticate(() => ({ sub: 'ann', exp: Infinity })) },
             handleIn ({ data }) { received.push(JSON.parse(String(data))) }

@@ -6,7 +6,7 @@ import {
 import { addGuide } from './kicking-guide.ts'
 import { readPage } from './pages.ts'
 import {
-  inboxOf, loadModule, readChecklist, readCookieRecipe, readRoute
+  inboxOf, loadModule, readChecklist, readRoute
 } from './published-code.ts'
 import { filesByStep, type Library } from './tutorial-steps.ts'
 
@@ -40,7 +40,7 @@ export async function startNode (t: Teardown, deployment: Deployment): Promise<T
   t.teardown(() => app.close())
 
   // Not registered as a plugin, because the authenticated routes must be in its context.
-  const { auth } = loadModule(readCookieRecipe('typebox'))
+  const { auth } = loadModule(readPage('example/recipes/auth.ts'))
   await auth(app, { secret: 'the secret of both nodes', checkPassword: async () => true })
 
   const cookieRoute = await readRoute('guides/authentication', 'jwtVerify')

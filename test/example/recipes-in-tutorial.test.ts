@@ -1,13 +1,15 @@
-// A reader adds a recipe to the app of the tutorial, or to an app that uses zod everywhere.
+// A reader adds a recipe to the app of the tutorial, which sets zod's compilers everywhere.
 import { readdirSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { transformSync } from 'esbuild'
+import { TypeBoxValidatorCompiler } from '@fastify/type-provider-typebox'
 import Fastify, { type FastifyInstance, type FastifyPluginAsync } from 'fastify'
 import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
 import t, { type Test } from 'tap'
-import { readPage, RECIPES, ROOT } from '../docs/pages.ts'
-import { filesByStep, type Library } from '../docs/tutorial-steps.ts'
+import { RECIPES, ROOT } from '../docs/pages.ts'
+import { listen } from '../helpers/server.ts'
+import { until } from '../helpers/until.ts'
+import { joinRoom, openClient } from './helpers.ts'
 
 const load = createRequire(join(ROOT, 'package.json'))
 
@@ -18,7 +20,6 @@ const OPTIONS = {
     query: async () => ({ rows: [] }),
     connect: async () => { throw new Error('no database') }
   },
-  bans: new Set(),
   endedRooms: new Set()
 }
 
@@ -29,27 +30,17 @@ const recipes = readdirSync(join(ROOT, RECIPES))
   .flatMap((file) => [...readFileSync(join(ROOT, RECIPES, file), 'utf8').matchAll(PLUGIN)]
     .map(([, constant, declared]) => ({ file, name: (constant ?? declared)! })))
 
-/** Runs the files of the finished tutorial, and calls its `buildApp`. */
-function buildTutorial (library: Library): Promise<FastifyInstance> {
-  const files = filesByStep(readPage('docs/getting-started/tutorial.md'), library).at(-1)!
-  function run (id: string): any {
-    const source = files.get(id.replace(/^\.\//, ''))
-    if (source === undefined) return load(id)
-    const module = { exports: {} }
-    const { code } = transformSync(source, { loader: 'ts', format: 'cjs' })
-    // eslint-disable-next-line no-new-func -- it is the code of the manual
-    new Function('module', 'require', code)(module, run)
-    return module.exports
-  }
-  return run('./app.ts').buildApp()
-}
-
 async function buildZodApp (hasSerializer: boolean): Promise<FastifyInstance> {
   const app = Fastify()
   app.setValidatorCompiler(validatorCompiler)
   if (hasSerializer) app.setSerializerCompiler(serializerCompiler)
   await app.register(load('fastify-websock'))
   return app
+}
+
+/** Makes the change that docs/guides/recipes.md advises. */
+function withTypeBox (plugin: FastifyPluginAsync): FastifyPluginAsync {
+  return (app, options) => plugin(app.setValidatorCompiler(TypeBoxValidatorCompiler), options)
 }
 
 /** Starts the app with a recipe, and lists the HTTP schemas whose validator is broken. */
@@ -86,14 +77,21 @@ void t.test('finds the recipes that are plugins', async (t) => {
 for (const { file, name } of recipes) {
   const plugin = load(`./example/dist/recipes/${file.replace(/ts$/, 'js')}`)[name]
 
-  for (const library of ['typebox', 'zod'] as const) {
-    void t.test(`${file} works in the tutorial's app with ${library}`, async (t) => {
-      t.strictSame(await findBrokenSchemas(t, await buildTutorial(library), plugin), [])
+  // It has no WebSocket route that the plugin could check, so it checks the compilers itself.
+  if (file === 'rest-typebox.ts') {
+    void t.test(`${file} fails the startup of an app with zod`, async (t) => {
+      for (const hasSerializer of [false, true]) {
+        const starting = findBrokenSchemas(t, await buildZodApp(hasSerializer), plugin)
+        t.match(await starting.catch(String), /With zod, use rest-zod/)
+      }
     })
+    continue
   }
 
-  // It has no WebSocket route that the plugin could check, and rest-zod.ts replaces it there.
-  if (file === 'rest-typebox.ts') continue
+  void t.test(`${file} works in an app with zod once it sets TypeBox's validator`, async (t) => {
+    t.strictSame(await findBrokenSchemas(t, await buildZodApp(true), withTypeBox(plugin)), [])
+  })
+
   for (const [compilers, hasSerializer] of [['validator', false], ['compilers', true]] as const) {
     void t.test(`${file} works under zod's ${compilers}, or fails the startup`, async (t) => {
       const app = await buildZodApp(hasSerializer)
@@ -103,3 +101,15 @@ for (const { file, name } of recipes) {
     })
   }
 }
+
+void t.test("such a recipe sends its messages under zod's serializer", async (t) => {
+  const app = await buildZodApp(true)
+  t.teardown(() => app.close())
+  await app.register(withTypeBox(load('./example/dist/recipes/end-room.js').endRoom), OPTIONS)
+  const { url } = await listen(app as any)
+  const room = await joinRoom(openClient(t, url('/ws/meetings')), { room: 'a' })
+
+  app.websock.broadcast('room a', { text: 'hello' })
+  await until(() => room.messages.length > 0)
+  t.strictSame(room.messages, [{ text: 'hello' }])
+})
