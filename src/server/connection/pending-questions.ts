@@ -90,7 +90,8 @@ export class PendingQuestions {
     const ref = findRef(answer, this.#prefix)
     if (ref === undefined) return false
     const { questions } = this.#connection.route
-    // A message may merely mention a request, for example to report progress.
+    // A message may merely mention a request, for example to report progress. It is handled
+    // normally if it fails `answer` and passes `receive`.
     const expectsRefField = this.#pendingInRefField.has(ref) || !this.#hasCustomRefs
     const isInRefField = hasRefField(answer, ref)
     if (expectsRefField && !isInRefField && questions.isOrdinary(answer)) return false

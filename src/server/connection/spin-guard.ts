@@ -12,7 +12,8 @@ const MAX_CALLS_BEFORE_ABORT = 16
 
 /**
  * Keeps a loop over a method of `ws` from freezing the process. On a closed connection those
- * methods fail immediately, so the loop would starve the event that is meant to end it.
+ * methods fail immediately, so the loop would starve the event that is meant to end it. They are
+ * `drained`, `ask`, `follow` and `subscriptionReady`.
  *
  * Yielding on every call would let `terminateTimeoutMs` expire between the last messages of a
  * client, whose callbacks may each await such a method many times.

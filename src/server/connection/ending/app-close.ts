@@ -93,6 +93,10 @@ export class AppClose {
   /**
    * Implements `ws.stop`, which closes the connection even if nobody returns its result. A running
    * callback has until the end of the turn to return it. The first stop wins.
+   *
+   * It waits because a returned stop follows the callback's appends, and lets a receipt confirm its
+   * message. Meanwhile `ws` sends and subscribes to nothing, and neither does a call that has read
+   * `call.ws`. If the callback fails, is a procedure or runs longer, it closes like `ws.close`.
    */
   stop (result: Stop<unknown>): void {
     const { callbackRuns, io: { loop }, isCallbackSending, mailbox, termination } = this.#connection
@@ -156,7 +160,15 @@ export class AppClose {
 
   // ── kicks
 
-  /** Implements `ref.close`. From outside, it only limits the backlog of a client that has left. */
+  /**
+   * Implements `ref.close`. From now on the client's items are skipped. At the end of the tick, the
+   * infos that the mailbox had accepted are delivered, and the connection closes.
+   *
+   * A check (`init`, `guard` or a call) that it interrupts sends nothing more, except for the
+   * call's reply. Other callbacks can still send a last message.
+   *
+   * From outside, it only limits the backlog of a client that has left.
+   */
   kick (frame: CloseFrame): void {
     const { callbackRuns, delivered, isChecking, mailbox, termination } = this.#connection
     if (termination.ending && !termination.awaitsReplies) {

@@ -53,7 +53,10 @@ export class Departure {
     this.settle()
   }
 
-  /** Stops waiting for `terminate`. Only `ref.replace` waits beyond this point. */
+  /**
+   * Stops waiting for `terminate`. Only `ref.replace` waits beyond this point, because `terminate`
+   * may yet save the state, and `init` may be waiting for an earlier connection.
+   */
   settle (): void {
     if (this.#isSettled) return
     this.#isSettled = true

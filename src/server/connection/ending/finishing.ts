@@ -22,6 +22,9 @@ export interface FinishingOwner extends ConnectionCore {
 /**
  * The phase `draining` of a route with `shutdownMessages: 'finish'`. The mailbox stays open, so
  * this decides when the close frame is sent, and whether more messages can follow.
+ *
+ * The messages cannot wait for the phase `closing`, because subscriptions and infos have ended
+ * there, and an info may ban the user or carry the work of a message.
  */
 export class Finishing {
   /** Whether items were delivered before the latest check, and more are queued. */
@@ -139,7 +142,13 @@ export class Finishing {
     else if (this.#isLate) receipts.shutdownIsLate()
   }
 
-  /** Does nothing if one has been sent. A plain client's messages are still read and handled. */
+  /**
+   * Does nothing if one has been sent. A plain client's messages are still read and handled, with
+   * all limits in force. Their callbacks can broadcast, but their replies are discarded.
+   *
+   * The FIN waits for the mailbox, so that a client cannot overtake its own messages on another
+   * node. If nothing arrives in time, the messages in transit cannot be counted or logged.
+   */
   sendCloseFrame (): void {
     const { closeFrame, io: { loop }, questions, receipts, transport } = this.#connection
     this.#closeSentAt ??= loop.now()

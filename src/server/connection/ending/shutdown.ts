@@ -50,6 +50,9 @@ export class Shutdown implements Work {
    * Lets the running callback, a queued `handleDrain` and running tasks finish, and then closes.
    * With `shutdownMessages: 'finish'`, it also waits for the client's messages. `drainLeftMs` is
    * the time until the drain destroys the socket.
+   *
+   * A call that it has aborted can still send a result or a 4xx error. A callback that outlasts the
+   * time limit is logged as an error and keeps running, and `handleDrain` is then skipped.
    */
   begin (frame: CloseFrame, drainLeftMs?: number): void {
     const { limits: { shutdownMessages }, phase, running } = this.#connection

@@ -94,7 +94,10 @@ export class Termination implements ShutdownOwner, Work {
 
   // ── ways to end that keep the backlog
 
-  /** Handles a close by the peer. Its queued messages are still delivered before `terminate`. */
+  /**
+   * Handles a close by the peer. Its queued messages are still delivered before `terminate`. What
+   * they send is discarded after a close frame, and still written after a bare FIN.
+   */
   peerEnded (cause: Ending): void {
     if (this.ending) return this.#stopAwaitingReplies()
     if (this.#ending !== undefined) return this.end(this.#ending)
@@ -184,7 +187,11 @@ export class Termination implements ShutdownOwner, Work {
     })
   }
 
-  /** Like `end`, but the close frame waits until the running writes have been answered. */
+  /**
+   * Like `end`, but the final receipt and the close frame wait until the running writes have been
+   * answered. Meanwhile `ws` sends nothing, and the heartbeat and the limits on reading stay in
+   * force. Any other way to close ends that wait, but a callback that throws at the abort does not.
+   */
   endAfterWrites (cause: Ending): void {
     if (this.#awaitsReplies) return
     const { holdsMessage, receipts, runsWrite, transport } = this.#connection
@@ -296,6 +303,9 @@ export class Termination implements ShutdownOwner, Work {
   /**
    * Whatever blocks the work may be waiting for its signal. But a check that can see the abort
    * admits nothing, so messages that have yet to pass one are better off without it.
+   *
+   * A `ws.ask` that the close rejects is no such abort: an `init` that catches the error has asked
+   * an optional question.
    */
   abortStalledWork (): void {
     this.#connection.abortRunningCall()

@@ -49,7 +49,7 @@ export class WorkTimeout {
   /** The time until work that would lose nothing is given up. */
   get leftMs (): number { return Math.min(this.#expiresAt, this.#endsAt) - this.#loop.now() }
 
-  /** Records progress. */
+  /** Records progress: a callback has ended, or a task has ended while no callback runs. */
   advance (): void { this.#advancedAt = this.#loop.now() }
 
   /** Starts `terminateTimeoutMs` again. */
