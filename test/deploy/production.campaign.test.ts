@@ -1,4 +1,4 @@
-// Restarts two copies of the recipe "A production server" behind nginx, in real time.
+// Restarts two copies of the production app's server.ts behind nginx, in real time.
 import t from 'tap'
 import { findFreePort, startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
@@ -6,12 +6,12 @@ import { connect } from '../helpers/client.ts'
 import { startNginx } from '../polling/nginx.ts'
 import { NGINX_DIRECTIVES } from './cluster.ts'
 import { expectServed, startPosts } from './posts.ts'
-import { copyRecipe, startCopy } from './production.ts'
+import { copyServer, startCopy } from './production.ts'
 
 void t.test('a rolling restart serves HTTP although some clients never finish', {
   skip: skipWithout('nginx') || skipWithout('redis-server'), timeout: 300_000
 }, async (t) => {
-  const file = copyRecipe(t, 'real')
+  const file = copyServer(t, 'real')
   const { port: redisPort } = await startRedis(t)
   const start = (port: number) => startCopy(t, file, { redisPort, port })
   const ports = [await findFreePort(), await findFreePort()]

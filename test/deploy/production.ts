@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { buildSync } from 'esbuild'
 import type { EngineStats } from '../../src/server/telemetry/stats.ts'
-import { readPage, RECIPES, ROOT } from '../docs/pages.ts'
+import { PRODUCTION_APP, readPage, ROOT } from '../docs/pages.ts'
 import type { Fault } from '../fixtures/production-routes.ts'
 import { killAtExit, ServerProcess } from '../helpers/server-process.ts'
 import type { LogLine, Teardown } from '../helpers/server.ts'
@@ -15,7 +15,6 @@ const SLEEP_IMPORT = "import { setTimeout as sleep } from 'node:timers/promises'
 const FAKE_CLOCK = `
   import { setTimeout } from './production-clock.ts'
   const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms))`
-const ADD_ROUTES = "await require('./production-routes.ts').addRoutes(app)"
 
 export interface Settings {
   readonly redisPort: number
@@ -29,12 +28,13 @@ export interface ProductionServer {
   readonly log: Promise<LogLine[]>
 }
 
-/** Copies the recipe "A production server", adds routes to it, and returns the copy's path. */
-export function copyRecipe (t: Teardown, clock: 'fake' | 'real'): string {
+/** Copies the production app's server.ts with the tests' `setUp`, and returns the copy's path. */
+export function copyServer (t: Teardown, clock: 'fake' | 'real'): string {
   // Within the repository, so that the copy finds the built package.
   const folder = mkdtempSync(join(ROOT, 'recipe-'))
   t.teardown(() => rmSync(folder, { recursive: true, force: true }))
-  let contents = replace(readPage(`${RECIPES}/production.ts`), '// … your routes', ADD_ROUTES)
+  const source = readPage(`${PRODUCTION_APP}/src/server.ts`)
+  let contents = replace(source, "'./app.ts'", "'./production-routes.ts'")
   if (clock === 'fake') contents = replace(contents, SLEEP_IMPORT, FAKE_CLOCK)
   const outfile = join(folder, 'server.cjs')
   buildSync({
@@ -84,7 +84,7 @@ export async function engineOf ({ process: { port } }: ProductionServer): Promis
 }
 
 function replace (source: string, part: string, replacement: string): string {
-  if (!source.includes(part)) throw new Error(`the recipe no longer contains: ${part}`)
+  if (!source.includes(part)) throw new Error(`server.ts no longer contains: ${part}`)
   return source.replace(part, replacement)
 }
 

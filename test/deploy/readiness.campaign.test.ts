@@ -1,4 +1,4 @@
-// The readiness checks of the recipe "A production server" and of two-nodes.ts, in real time.
+// The readiness checks of the production app's server.ts and of two-nodes.ts, in real time.
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -14,7 +14,7 @@ import { startProgram } from '../helpers/example.ts'
 import { until } from '../helpers/until.ts'
 import { startHaproxy } from './haproxy.ts'
 import { startPosts } from './posts.ts'
-import { copyRecipe, engineOf, makeBusy, startCopy } from './production.ts'
+import { copyServer, engineOf, makeBusy, startCopy } from './production.ts'
 
 const PHASE_MS = 15_000
 const OPTIONS = { skip: skipWithout('redis-server'), timeout: 300_000 }
@@ -23,7 +23,7 @@ const WITH_HAPROXY = { ...OPTIONS, skip: OPTIONS.skip || skipWithout('haproxy') 
 const STALL_MS = 7_000
 
 void t.test('two busy nodes behind HAProxy fail no request', { ...WITH_HAPROXY }, async (t) => {
-  const file = copyRecipe(t, 'real')
+  const file = copyServer(t, 'real')
   const redis = await startRedis(t)
   const { port: redisPort } = await startDistantLink(t, redis.port)
   const nodes = [await startCopy(t, file, { redisPort }), await startCopy(t, file, { redisPort })]
@@ -77,7 +77,7 @@ void t.test('a node that starts without Redis becomes ready while busy', {
 }, async (t) => {
   const redis = await createRedis(t)
   const { port: redisPort } = await startDistantLink(t, redis.port)
-  const node = await startCopy(t, copyRecipe(t, 'real'), { redisPort })
+  const node = await startCopy(t, copyServer(t, 'real'), { redisPort })
   const url = `http://127.0.0.1:${node.process.port}/ready`
   await makeBusy(node)
   t.equal(await statusOf(url), 503)

@@ -112,15 +112,3 @@ void t.test('the device gateway and its device run in an empty project', {
   t.equal(await stopped, 0)
   t.equal(await first.stop(), 0)
 })
-
-void t.test('the production server runs in an empty project', {
-  skip: skipWithout('redis-server')
-}, async (t) => {
-  const project = await createProject(t, 'production')
-  const redis = await startRedis(t)
-  const server = await startProgram(t, ['node', 'production.ts'], project, {
-    HOST: '127.0.0.1', PORT: '0', REDIS_URL: `redis://127.0.0.1:${redis.port}`
-  })
-  await untilAnswered(() => fetch(server.http('/ready')), ({ ok }) => ok)
-  t.equal(await server.stop(), 0)
-})
