@@ -1,4 +1,4 @@
-// Runs the routes of the guide "Authentication", and the examples that follow them.
+// Runs the routes of "Login and removal", the login recipe, and the reference's other verifier.
 import jwt from '@fastify/jwt'
 import t, { type Test } from 'tap'
 import { WebSocket } from 'ws'
@@ -62,7 +62,8 @@ void t.test('the client of the guide refreshes its token for another verifier', 
   const expiresAt = new Date(Date.now() + 3_600_000)
   const findSession = async (token: string) =>
     token === 'fresh' ? { userId: 7, role: 'cook', expiresAt } : undefined
-  const { app, logs, url } = await startBlock(t, GUIDE, 'findSession', { findSession })
+  const { app, logs, url } =
+    await startBlock(t, 'reference/server-api', 'findSession', { findSession })
   await runBlock(GUIDE, 'getAccessToken', {
     connect: (_url: string, options: object) => openClient(t, url('/ws'), options),
     getAccessToken: async (refresh: boolean) => refresh ? 'fresh' : 'stale',

@@ -8,7 +8,7 @@ import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { apiOf, openClient } from '../example/helpers.ts'
 import { connect } from '../helpers/client.ts'
 import { startServer, type App } from '../helpers/server.ts'
-import { evaluateBlock, openTab, procedure, serveProcedures } from './procedure-blocks.ts'
+import { openTab, procedure, serveProcedures } from './procedure-blocks.ts'
 
 /** As in a Mongoose document, `id` is a getter, which `toJSON` omits. */
 class CardRecord {
@@ -18,33 +18,40 @@ class CardRecord {
   toJSON () { return { ...this } }
 }
 
-void t.test("the rooms example delivers an ORM's record on both nodes", async (t) => {
+void t.test("an ORM's record arrives whole as a result, and as a broadcast copy", async (t) => {
   const created = { title: 'New', version: 1 }
   const renamed = { title: 'Milk', version: 2 }
-  const deleted = { title: 'Milk', version: 3, isDeleted: true }
-  const db = {
-    listCards: async () => [new CardRecord(created)],
-    renameCard: async () => new CardRecord(renamed),
-    deleteCard: async () => new CardRecord(deleted)
+  const Card = z.object({ id: z.string(), title: z.string(), version: z.int() })
+  const procedures = {
+    watch: procedure.join({
+      output: z.array(Card) as any,
+      message: Card,
+      async handler (_input, call) {
+        await call.subscribe('cards')
+        return [new CardRecord(created)]
+      }
+    }),
+    rename: procedure.mutation({
+      handler (_input, { server }) {
+        const { id, title, version } = new CardRecord(renamed) as any
+        server.websock.broadcast('cards', { id, title, version })
+      }
+    })
   }
-  const procedures =
-    await evaluateBlock('guides/rooms', 'db.renameCard', '{ watch, rename, remove }', { db })
   const network = new MemoryNetwork()
   const here = await serveProcedures(t, procedures, { engine: network.createEngine() })
   const there = await serveProcedures(t, procedures, { engine: network.createEngine() })
 
   const watchers = [await connect(t, here.url('/')), await connect(t, there.url('/'))]
   for (const watcher of watchers) {
-    const join = { $call: 'watch', kind: 'join', ref: '1', input: { boardId: 'b1' } }
+    const join = { $call: 'watch', kind: 'join', ref: '1' }
     t.strictSame((await watcher.askJson<any>(join)).result, [{ id: '7', ...created }])
   }
 
   const { api } = openTab(t, here)
-  await api.rename({ boardId: 'b1', cardId: '7', title: 'Milk' })
-  await api.remove({ boardId: 'b1', cardId: '7' })
+  await api.rename()
   for (const watcher of watchers) {
     t.strictSame((await watcher.nextJson<any>()).$message, { id: '7', ...renamed })
-    t.strictSame((await watcher.nextJson<any>()).$message, { id: '7', ...deleted })
   }
 })
 

@@ -1,4 +1,4 @@
-// Runs the SQL of "Rooms and live data", "Disconnects and heartbeats" and the outbox recipe.
+// Runs the SQL of "Live data", "Disconnects and heartbeats" and the outbox recipe.
 import t from 'tap'
 import { findCodeBlock } from '../example/helpers.ts'
 import { skipWithout } from '../helpers/browser.ts'
@@ -11,7 +11,7 @@ void t.test('the SQL of the manual', { skip: skipWithout('postgres') }, async (t
     await db.query(`
       CREATE TABLE cards (board_id text, id text, title text, version int, is_deleted boolean);
       INSERT INTO cards VALUES ('b1', 'c1', 'new', 1, false), ('b1', 'deleted', 'old', 2, true)`)
-    const sql = findCodeBlock('docs/guides/rooms.md', 'UPDATE cards')
+    const sql = findCodeBlock('docs/guides/live-data.md', 'UPDATE cards')
     const rename = async (...values: string[]) => (await db.query(sql, values)).rows[0]
 
     const cards = await Promise.all(['a', 'b', 'c'].map((title) => rename('b1', 'c1', title)))

@@ -1,58 +1,80 @@
-// Runs the tables, the middleware and the handlers of "Retries and idempotency" on PostgreSQL.
+// Runs `writeOnce` of the production app on PostgreSQL, with the tables of its schema.sql.
+import createError from '@fastify/error'
+import fastifyPostgres from '@fastify/postgres'
+import type { PoolClient } from 'pg'
 import t, { type Test } from 'tap'
 import { z } from 'zod'
-import { createCaller, createProcedure } from '../../src/index.ts'
-import { findCodeBlock } from '../example/helpers.ts'
+import { createCaller } from '../../src/index.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { createDatabase, startPostgres, type PostgresServer } from '../helpers/postgres.ts'
+import { startServer } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
-import { openTab, serveProcedures } from './procedure-blocks.ts'
-import { runCode } from './run-block.ts'
+import { PRODUCTION_APP, readPage } from './pages.ts'
+import { openTab, procedure } from './procedure-blocks.ts'
+import { loadModule } from './published-code.ts'
 
 const RETRY = { retry: true }
 const OVERTAKEN = { name: 'ReplyError', statusCode: 409, code: 'OVERTAKEN' }
+const NoSuchLine = createError('NO_SUCH_LINE', 'Your cart has no such line', 404)
 
-function findBlock (marker: string): string {
-  return findCodeBlock('docs/guides/idempotency.md', marker)
+const { writeOnce } = loadModule(readPage(`${PRODUCTION_APP}/src/write-once.ts`))
+
+/** Each call takes the next of `obstacles` before it writes, and fails if that throws. */
+function createProcedures (obstacles: Array<() => unknown>): any {
+  const obstructed = procedure.use(async () => { await obstacles.shift()?.() })
+  return {
+    addLine: obstructed.mutation({
+      input: z.object({ item: z.string() }),
+      handler: ({ item }: any, call) => writeOnce(call, null, async (db: PoolClient) => {
+        const { rows: [line] } = await db.query(
+          'INSERT INTO cart_lines (owner, item, quantity) VALUES ($1, $2, 1) RETURNING id',
+          [call.state.user, item]
+        )
+        return line.id
+      })
+    }),
+    setQuantity: obstructed.mutation({
+      input: z.object({ lineId: z.int(), quantity: z.int() }),
+      async handler ({ lineId, quantity }: any, call) {
+        await writeOnce(call, `quantity of line ${lineId}`, async (db: PoolClient) => {
+          const { rowCount } = await db.query(
+            'UPDATE cart_lines SET quantity = $3 WHERE owner = $1 AND id = $2',
+            [call.state.user, lineId, quantity]
+          )
+          if (rowCount === 0) throw new NoSuchLine()
+        })
+      }
+    }),
+    writeTwice: procedure.mutation({
+      async handler (_input, call) {
+        await writeOnce(call, null, async () => {})
+        await writeOnce(call, null, async () => {})
+      }
+    })
+  }
 }
 
-/** Serves the guide's cart. Ann has the lines 1 and 2, and Bob has line 3. */
+/** Serves a shopping cart. Ann has the lines 1 and 2, and Bob has line 3. */
 async function openCart (t: Test, postgres: PostgresServer) {
   const pool = await createDatabase(t, postgres)
-  await pool.query(findBlock('CREATE TABLE handled_calls'))
+  await pool.query(readPage(`${PRODUCTION_APP}/schema.sql`))
   await pool.query(`
     CREATE TABLE cart_lines (id serial, owner text, item text, quantity int);
     INSERT INTO cart_lines (owner, quantity) VALUES ('ann', 1), ('ann', 1), ('bob', 1)`)
 
-  /** Each call takes the next of these before it gets a connection, and fails if that throws. */
   const obstacles: Array<() => unknown> = []
-  const obstructedPool = {
-    async connect () {
-      await obstacles.shift()?.()
-      return pool.connect()
-    }
-  }
-  let guide: any
-  await runCode([
-    findBlock('function writeOnce').replace('export ', ''),
-    findBlock('const setQuantity'),
-    'expose({ idempotent, addLine, setQuantity })'
-  ].join('\n'), { createProcedure, z, pool: obstructedPool, expose: (all: any) => { guide = all } })
-  const { idempotent, addLine, setQuantity } = guide
-  const writeTwice = idempotent.mutation({
-    async handler (_input: unknown, { context }: any) {
-      await context.writeOnce(null, async () => {})
-      await context.writeOnce(null, async () => {})
-    }
-  })
-  const server = await serveProcedures(t, { addLine, setQuantity, writeTwice })
+  const procedures = createProcedures(obstacles)
+  const server = await startServer(t, async (app) => {
+    await app.register(fastifyPostgres, { ...pool.options })
+    app.get('/', { websocketHandler: { init: ({ query }, ws) => ws.ok(query), procedures } })
+  }, { websock: { heartbeatIntervalMs: 0 } })
 
   return {
     pool,
     server,
     obstacles,
     callerOf: (user: string): any =>
-      createCaller({ addLine, setQuantity }, { server: server.app, state: { user } } as never),
+      createCaller(procedures, { server: server.app, state: { user } } as never),
     async quantities (): Promise<number[]> {
       const { rows } = await pool.query('SELECT quantity FROM cart_lines ORDER BY id')
       return rows.map(({ quantity }) => quantity)
@@ -88,7 +110,7 @@ async function openDeafTab (t: Test, { server }: Cart) {
   return tab
 }
 
-void t.test('the middleware of the guide', { skip: skipWithout('postgres') }, async (t) => {
+void t.test('writeOnce', { skip: skipWithout('postgres') }, async (t) => {
   const postgres = await startPostgres(t)
 
   for (const retry of [true, false]) {

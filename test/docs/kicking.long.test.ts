@@ -1,12 +1,11 @@
-// Runs the guide on kicking clients on two busy nodes, while a user sends without a pause.
-import type { FastifyRequest } from 'fastify'
+// Runs the reference's example of `ws.revokeOn` on two busy nodes, while a user keeps sending.
 import t, { type Test } from 'tap'
 import { openClient, untilClosed } from '../example/helpers.ts'
 import { startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { startBusyNode } from '../helpers/busy-node.ts'
 import { until } from '../helpers/until.ts'
-import { addGuide } from './kicking-guide.ts'
+import { logOut, readRevocableHandler, type Sessions } from './kicking.ts'
 
 const LOGGED_OUT = { code: 4401, reason: 'LOGGED_OUT' }
 const skip = skipWithout('redis-server')
@@ -51,17 +50,15 @@ async function startNodes (t: Test) {
   return { near: await startNode(t, port, sessions), far: await startNode(t, port, sessions) }
 }
 
-/** Serves the guide's route, with a `handleIn` that records the messages of each user. */
-async function startNode (t: Test, port: number, sessions: object) {
+/** Serves the example's route, with a `handleIn` that records the messages of each user. */
+async function startNode (t: Test, port: number, sessions: Sessions) {
   const handledByUser = new Map<string, number[]>()
   function handleIn ({ data }: { data: unknown }, { user }: { user: string }): void {
     handledByUser.get(user)!.push(Number(data))
   }
-  let logOut!: (user: string) => Promise<void>
+  const handler = await readRevocableHandler(sessions)
   const node = await startBusyNode(t, port, (app) => {
-    const get = (path: string, { websocketHandler }: any) =>
-      app.get(path, { websocketHandler: { ...websocketHandler, handleIn } })
-    logOut = addGuide({ websock: app.websock, get }, loginOf, sessions).logOut
+    app.get('/ws', { websocketHandler: { ...handler, handleIn } })
   })
 
   async function chatAs (user: string) {
@@ -80,10 +77,5 @@ async function startNode (t: Test, port: number, sessions: object) {
     await until(() => handled.length > 5)
     return { client, handled, closeCodes, stopSending }
   }
-  return { ...node, logOut, chatAs }
-}
-
-function loginOf ({ query }: FastifyRequest) {
-  const { user } = query as { user: string }
-  return { user, session: user }
+  return { ...node, chatAs, logOut: (user: string) => logOut(node.app, sessions, user) }
 }

@@ -6,9 +6,9 @@ import { skipWithout } from '../helpers/browser.ts'
 import { startProxy, type Proxy } from '../helpers/proxy.ts'
 import type { TestServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
+import type { Library } from './one-app-chat.ts'
 import { startNode, type Deployment } from './one-app.ts'
 import { inboxOf, readChecklist } from './published-code.ts'
-import type { Library } from './tutorial-steps.ts'
 
 // An office uses an app that is made of several pages of the manual. All users share one address,
 // and each has a tab on either node.
@@ -98,7 +98,7 @@ async function notify (t: Test, { nodes, tabs }: Office): Promise<void> {
   )
 }
 
-/** Sends a message from every tab, as the tutorial's client does, and records its confirmation. */
+/** Sends a message from every tab, and records its confirmation. */
 async function chat ({ tabs, confirmed }: Office, occasion: string): Promise<void> {
   await Promise.all(tabs.map(async ({ api, user }, index) => {
     const text = `tab ${index} ${occasion}`

@@ -1,16 +1,15 @@
-import type { FastifyRequest } from 'fastify'
+import Fastify, { type FastifyRequest } from 'fastify'
+import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
 import { createClient } from 'redis'
 import {
   listen, type App, type LogLine, type Teardown, type TestServer
 } from '../helpers/server.ts'
-import { addGuide } from './kicking-guide.ts'
+import { logOut, readRevocableHandler } from './kicking.ts'
+import { createChat, type Library } from './one-app-chat.ts'
 import { readPage } from './pages.ts'
-import {
-  inboxOf, loadModule, readChecklist, readRoute
-} from './published-code.ts'
-import { filesByStep, type Library } from './tutorial-steps.ts'
+import { inboxOf, loadModule, readChecklist, readRoute } from './published-code.ts'
 
-// The tutorial imports the built package, so the rest of its app must too.
+// The login recipe imports the built package, so the rest of its app must too.
 const { createProcedure, typed } = require('fastify-websock')
 const { redisEngine } = require('fastify-websock/redis')
 
@@ -25,33 +24,34 @@ export interface Deployment {
 }
 
 /**
- * Starts the tutorial's finished app with the options of the security checklist. It adds the cookie
- * recipe, and `/ws`: the chat and notifications, behind the guides on authentication and kicking.
+ * Starts an app with the options of the security checklist. It has the login recipe, and `/ws`: a
+ * chat and notifications, behind the examples of `ws.authenticate` and `ws.revokeOn`.
  */
 export async function startNode (t: Teardown, deployment: Deployment): Promise<TestServer> {
   const { library, redisPort, loggedOut, errors } = deployment
-  const files = filesByStep(readPage('docs/getting-started/tutorial.md'), library).at(-1)!
-  const tutorial = loadModule(files.get('app.ts')!, files)
-  const engine = redisEngine(createClient({ url: `redis://127.0.0.1:${redisPort}` }))
-  const app: App = await tutorial.buildApp(
-    { ...await readChecklist(), engine },
-    { level: 'error', stream: { write: (line: string) => errors.push(JSON.parse(line)) } }
-  )
+  const stream = { write: (line: string) => errors.push(JSON.parse(line)) }
+  const app: App = Fastify({ logger: { level: 'error', stream } })
   t.teardown(() => app.close())
+  if (library === 'zod') {
+    app.setValidatorCompiler(validatorCompiler)
+    app.setSerializerCompiler(serializerCompiler)
+  }
+  const engine = redisEngine(createClient({ url: `redis://127.0.0.1:${redisPort}` }))
+  await app.register(require('fastify-websock'), { ...await readChecklist(), engine })
 
   // Not registered as a plugin, because the authenticated routes must be in its context.
   const { auth } = loadModule(readPage('example/recipes/auth.ts'))
   await auth(app, { secret: 'the secret of both nodes', checkPassword: async () => true })
 
   const cookieRoute = await readRoute('guides/authentication', 'jwtVerify')
-  const kicking = addKicking(app, loggedOut)
+  const kicking = await addKicking(app, loggedOut)
   app.get('/ws', {
     websocketHandler: {
       async init (args: unknown, ws: unknown) {
         await cookieRoute.websocketHandler.init(args, ws)
         return kicking.init(args, ws)
       },
-      procedures: { ...tutorial.route.websocketHandler.procedures, notifications }
+      procedures: { ...createChat(library), notifications }
     }
   })
 
@@ -60,23 +60,19 @@ export async function startNode (t: Teardown, deployment: Deployment): Promise<T
   return { ...server, logs: errors }
 }
 
-/** Lets `POST /logout` call the `logOut` of the kicking guide, and returns its handler. */
-function addKicking (app: App, loggedOut: Set<string>): any {
+/** Lets `POST /logout` remove its user, and returns the handler whose connections that closes. */
+function addKicking (app: App, loggedOut: Set<string>): Promise<any> {
   const sessions = {
     isActive: async (session: string) => !loggedOut.has(session),
     endAll: async (user: string) => { loggedOut.add(user) }
   }
-  let handler
-  const get = (_path: string, route: any): void => { handler = route.websocketHandler }
-  const { logOut } = addGuide({ websock: app.websock, get }, loginOf, sessions)
-
   app.addHook('preHandler', async (request) => {
     if (request.routeOptions.url === '/logout') {
       await request.jwtVerify()
-      await logOut(loginOf(request).user)
+      await logOut(app, sessions, loginOf(request).user)
     }
   })
-  return handler
+  return readRevocableHandler(sessions, loginOf)
 }
 
 /** The state of a connection. Each user has one session, and the chat shows their id. */

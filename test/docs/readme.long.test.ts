@@ -4,7 +4,7 @@ import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import Fastify from 'fastify'
-import t from 'tap'
+import t, { type Test } from 'tap'
 import { openPage, skipWithout } from '../helpers/browser.ts'
 import { refused } from '../helpers/client.ts'
 import { startProgram } from '../helpers/example.ts'
@@ -18,8 +18,11 @@ const README = readPage('README.md')
 const QUICK_START = readPage('docs/getting-started/quick-start.md')
 const CLIENT_FILE = 'fastify-websock/dist/client/index.mjs'
 
-// This test installs from the npm registry, so that a package missing from the command fails it.
-void t.test('the examples run in an empty folder below another project', async (t) => {
+/**
+ * Runs the install commands of a page in an empty folder below another project. They use the npm
+ * registry, so that a package missing from a command fails the test.
+ */
+async function createProject (t: Test, page: string) {
   const dir = await mkdtemp(join(tmpdir(), 'websock-readme-'))
   t.teardown(() => rm(dir, { recursive: true, force: true }))
   const { tarball } = await pack(dir)
@@ -27,10 +30,9 @@ void t.test('the examples run in an empty folder below another project', async (
   await mkdir(project)
   await writeFile(join(dir, 'package.json'), '{}')
 
-  const [commands = '', packages = ''] = /^npm init -y\nnpm install (.+)$/m.exec(README) ?? []
-  t.ok(QUICK_START.includes(`${commands}\n`), 'the quick start has the same commands')
+  const [, packages] = /^npm init -y\nnpm install (.+)$/m.exec(page)!
   // Only the campaigns install the newest versions, as a reader does.
-  const names = packages.split(' ')
+  const names = packages!.split(' ')
     .map((name) => name.endsWith('.tgz') ? tarball : CAMPAIGN ? name : pin(name))
   runNpm(project, 'init', '-y')
   runNpm(project, 'install', '--no-audit', '--no-fund', ...names)
@@ -42,8 +44,8 @@ void t.test('the examples run in an empty folder below another project', async (
     return (await startProgram(t, ['node', 'server.mts'], project)).port
   }
 
-  /** Runs a client of a page, and returns a function that waits for its output. */
-  async function runClient (page: string, name: string, port: number) {
+  /** Runs a client of the page, and returns a function that waits for its output. */
+  async function runClient (name: string, port: number) {
     await writeFile(join(project, name), blockOf(page, name).replace('3001', String(port)))
     const client = spawn('node', [name], {
       cwd: project, env: { PATH: process.env['PATH'] }, stdio: ['ignore', 'pipe', 'inherit']
@@ -52,9 +54,15 @@ void t.test('the examples run in an empty folder below another project', async (
     return watchOutput(client.stdout)
   }
 
+  return { project, serve, runClient }
+}
+
+void t.test("the README's examples run in an empty folder", async (t) => {
+  const { project, serve, runClient } = await createProject(t, README)
+
   // readme.test.ts compares the whole output, on a frozen clock.
   const server = blockOf(README, 'server.mts')
-  const stopwatch = await runClient(README, 'client.mjs', await serve(server))
+  const stopwatch = await runClient('client.mjs', await serve(server))
   t.match(await stopwatch('ann'), /^\{"name":"ann","seconds":\d+\}$/)
 
   await writeFile(join(project, 'greet.mts'), blockOf(README, 'greet.mts'))
@@ -62,12 +70,16 @@ void t.test('the examples run in an empty folder below another project', async (
     /add `(.+?)` at the top, and add `(.+?)` before `listen`/.exec(README) ?? []
   const withGreet = server.replace('await app.listen', `${mount}\n$&`)
   const greetPort = await serve(`${importLine}\n${withGreet}`)
-  const greeting = await runClient(README, 'call.mts', greetPort)
+  const greeting = await runClient('call.mts', greetPort)
   t.equal(await greeting('Ann'), 'Hello, Ann!')
+})
+
+void t.test("the quick start's examples run in an empty folder", async (t) => {
+  const { project, serve, runClient } = await createProject(t, QUICK_START)
 
   const port = await serve(blockOf(QUICK_START, 'server.mts'))
-  const plain = await runClient(QUICK_START, 'plain.mjs', port)
-  const prints = await runClient(QUICK_START, 'client.mts', port)
+  const plain = await runClient('plain.mjs', port)
+  const prints = await runClient('client.mts', port)
   t.match(await plain('ann'), /^\{ event: 'time', name: 'ann', ms: \d+ \}$/)
   const nextMs = async () => Number(/ms: (\d+)/.exec(await prints("name: 'ann'"))?.[1])
   let [earlier, later] = [0, await nextMs()]

@@ -18,15 +18,11 @@ const BUILT_NAME = /(?:=|=>|return) `(?<name>[a-z ]+ \$\{[^`]+)`/g
 
 const SHARED = {
   // These have the same messages.
-  'access *': [
-    'docs/guides/authorization.md', 'docs/reference/server-api.md'
-  ],
+  'access *': ['docs/guides/authentication.md', 'docs/reference/server-api.md'],
   'inbox *': ['docs/guides/broadcasting.md', 'example/recipes/workers.md'],
   'orders, with history': ['example/recipes/outbox.ts', 'example/recipes/postgres-orders.ts'],
   // These share only their presence.
   'online *': ['docs/guides/presence.md', 'docs/reference/procedures.md'],
-  // A logout and a ban end the same joins.
-  'login *': ['docs/guides/kicking-clients.md', 'example/recipes/kick.ts'],
   // These are alternatives, as their README says. A new name would lose the stored history.
   'room *, with history': ['example/recipes/away.ts', 'example/recipes/message-history.ts']
 }

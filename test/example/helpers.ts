@@ -22,7 +22,7 @@ export interface PluginSetup {
 }
 
 /**
- * Serves the plugin of a file in example/, such as `recipes/kick`, whose export is named after the
+ * Serves the plugin of a file in example/, such as `recipes/away`, whose export is named after the
  * file. It loads the compiled example, because that imports the built package and not src/.
  */
 export async function startPlugin (

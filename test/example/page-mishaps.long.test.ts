@@ -16,7 +16,7 @@ void t.test('each page is found with a trailing slash, and the manual at /read',
   for (const [path, target] of [
     ['/read', '/read/docs/index'],
     ['/read/', '/read/docs/index'],
-    ['/read/docs/guides/rooms/', '/read/docs/guides/rooms'],
+    ['/read/docs/guides/client/', '/read/docs/guides/client'],
     ['/kanban/', '/kanban'],
     ['/chat/?nick=ann/', '/chat?nick=ann/'],
     ['/answer/', '/answer'],

@@ -24,7 +24,6 @@ const PLUGINS: Record<string, object> = {
   'recipes/device-gateway': {},
   'recipes/end-room': {},
   'recipes/game-room': {},
-  'recipes/kick': {},
   'recipes/large-room': {},
   'recipes/message-history': {},
   'recipes/push-from-http': {},

@@ -100,6 +100,12 @@ void t.test('the package', { skip: skipOnWindows('Installing with symlinks') }, 
     t.ok(pages.includes('authentication.md'))
   })
 
+  await t.test('has the whole production app, which a reader copies', async (t) => {
+    const [packed, original] = await Promise.all([join(dir, 'node_modules/fastify-websock'), root]
+      .map((folder) => readdir(join(folder, 'example/production'), { recursive: true })))
+    t.strictSame(packed!.sort(), original!.sort())
+  })
+
   await t.test('ships the browser client as one file without imports', async (t) => {
     const file = join(dir, 'node_modules/fastify-websock/dist/client/index.mjs')
     t.notMatch(await readFile(file, 'utf8'), /\b(import|require)\b/)

@@ -1,4 +1,4 @@
-// A reader adds a recipe to the app of the tutorial, which sets zod's compilers everywhere.
+// A reader adds a recipe to the production app, which sets zod's compilers everywhere.
 import { readdirSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
