@@ -1,0 +1,62 @@
+// Follows the page "A production app" in an empty folder.
+import { readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { PACKED_PAGES, PRODUCTION_APP, readPage, ROOT } from '../docs/pages.ts'
+import { findCodeBlock } from '../example/helpers.ts'
+import { skipWithout } from '../helpers/browser.ts'
+import { installProject, PAGE, runShell, startNode, startTerminal } from './project.ts'
+
+void t.test('the manual shows each file of the project, except for the terminal', async (t) => {
+  const manual = PACKED_PAGES.map(readPage).join('\n')
+  const unshown = readdirSync(join(ROOT, PRODUCTION_APP, 'src'))
+    .filter((name) => !manual.includes(readPage(`${PRODUCTION_APP}/src/${name}`)))
+  t.strictSame(unshown, ['terminal.ts'])
+})
+
+void t.test('the installed project', { skip: skipWithout('postgres') }, async (t) => {
+  const project = await installProject(t)
+
+  await t.test('has no type error', async (t) => {
+    t.equal(await runShell(project.folder, 'npx tsc'), '')
+  })
+
+  await t.test('passes its test', async (t) => {
+    t.match(await runShell(project.folder, findCodeBlock(PAGE, '--test')), /\bpass 1\n/)
+  })
+
+  await t.test('follows the four steps', async (t) => {
+    await project.postgres.query('TRUNCATE lists RESTART IDENTITY CASCADE')
+    const [first, second] = await Promise.all([startNode(t, project), startNode(t, project)])
+    const ann = startTerminal(t, project, `ann ${first.port}`)
+    await ann.prints('List 1 (live)')
+    const stranger = startTerminal(t, project, `bob ${second.port} 1`)
+    t.match(await stranger.prints('List 1'), 'ended: You are not a member')
+
+    ann.type('invite bob')
+    // This is rejected after the invitation has been answered.
+    ann.type('remove ann')
+    await ann.prints('Rejected: The owner cannot be removed')
+    const bob = startTerminal(t, project, `bob ${second.port} 1`)
+    await bob.prints('List 1 (live)')
+
+    bob.type('add Tea')
+    t.equal(await ann.prints('Tea'), 'List 1 (live): 1. Tea')
+
+    const stopped = first.stop('SIGINT')
+    await ann.prints('(stale)')
+    ann.type('add Milk')
+    t.equal(await stopped, 0)
+    await startNode(t, project, { PORT: String(first.port) })
+    t.equal(await bob.prints('Milk'), 'List 1 (live): 1. Tea, 2. Milk')
+
+    bob.type('edit 2 Oat milk')
+    bob.type('delete 1')
+    await ann.prints('(live): 2. Oat milk')
+
+    ann.type('remove bob')
+    t.match(await bob.prints('ended'), 'You were removed from this list')
+    bob.type('add Cake')
+    t.match(await bob.prints('Rejected'), 'You are not a member')
+  })
+})

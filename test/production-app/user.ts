@@ -1,0 +1,52 @@
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import { setTimeout as later } from 'node:timers/promises'
+import { startProxy } from '../helpers/proxy.ts'
+import type { Teardown } from '../helpers/server.ts'
+import type { Project } from './project.ts'
+
+export const RETRY = { retry: true }
+/** A backoff can last 30 s. */
+const TIMEOUT_MS = 90_000
+
+export type User = Awaited<ReturnType<typeof openUser>>
+
+/** Runs the project's client, 10 ms away from a node. `link.targetPort` is the next node. */
+export async function openUser (
+  t: Teardown, { folder, secret }: Project, name: string, port: number, firstLifetime = '1h'
+) {
+  const load = createRequire(join(folder, 'package.json'))
+  const { describeFailure, openClient } = load('./src/client.ts')
+  const { viewList } = load('./src/view.ts')
+  const sign = (expiresIn: string): string =>
+    load('fast-jwt').createSigner({ key: secret, expiresIn })({ sub: name })
+
+  const link = await startProxy(t, port)
+  link.delayMs = 10
+  const login = { refreshes: 0 }
+  const { client, api } = openClient(`ws://127.0.0.1:${link.port}/ws`, {
+    user: name,
+    getToken ({ refresh }: { refresh: boolean }) {
+      if (refresh) login.refreshes++
+      return sign(login.refreshes === 0 ? firstLifetime : '1h')
+    }
+  })
+  t.teardown(() => client.close())
+
+  const view = { items: [] as Array<{ id: number, text: string }>, status: 'loading' }
+  function watch (listId: number): void {
+    viewList(api, listId, (items: typeof view.items, status: string) => {
+      Object.assign(view, { items, status })
+    })
+  }
+  return { name, client, api, link, login, view, watch, describeFailure }
+}
+
+/** Like `until`, for what can take a client's longest backoff. */
+export async function eventually (condition: () => boolean | Promise<boolean>): Promise<void> {
+  const deadline = performance.now() + TIMEOUT_MS
+  while (!await condition()) {
+    if (performance.now() > deadline) throw new Error(`never true: ${String(condition)}`)
+    await later(10)
+  }
+}
