@@ -9,8 +9,8 @@ type MessageIdPart = string | number | null | undefined
  * The idempotency key of a kept message: a string, a number, or an array of them that together form
  * one id. Numbers count as their strings.
  *
- * The message has no id if any part is `undefined`, or if the last part is `null` or `''`. In an
- * earlier part, such as an optional tenant, `null` and `''` are ordinary values.
+ * The message has no id if any part is `undefined`, or if the last part is `null` or `''`, which
+ * logs a warning. In an earlier part, such as an optional tenant, those two are ordinary values.
  *
  * So with `[null, ref]`, all anonymous clients share one set of ids. If your clients count their
  * refs instead of choosing random ones, use a session id in place of `null`.
