@@ -21,6 +21,8 @@ const SHARED = {
   'access *': ['docs/guides/authentication.md', 'docs/reference/server-api.md'],
   'inbox *': ['docs/guides/broadcasting.md', 'example/recipes/workers.md'],
   'orders, with history': ['example/recipes/outbox.ts', 'example/recipes/postgres-orders.ts'],
+  // One logout revokes both.
+  'login *': ['docs/reference/server-api.md', 'example/recipes/login.md'],
   // These share only their presence.
   'online *': ['docs/guides/presence.md', 'docs/reference/procedures.md'],
   // These are alternatives, as their README says. A new name would lose the stored history.
