@@ -6,10 +6,16 @@ import type { Teardown } from '../helpers/server.ts'
 /** The engine sends this on each of its connections, before it uses them. */
 const ENGINE_SETUP = "SET application_name = 'fastify-websock'"
 
+interface Hold {
+  readonly sql: string
+  readonly onHeld: (release: () => void) => void
+}
+
 /** Starts a TCP proxy to PostgreSQL, which can fail for the engine and work for the app's pool. */
 export async function startDatabaseLink (t: Teardown, postgres: PostgresServer) {
   const engineSockets = new Set<Socket>()
   let isBrokerDown = false
+  let hold: Hold | undefined
 
   const server = createServer((node) => {
     const database = connect(postgres.port, '127.0.0.1')
@@ -17,9 +23,15 @@ export async function startDatabaseLink (t: Teardown, postgres: PostgresServer) 
     node.on('error', () => database.destroy())
     node.on('close', () => database.destroy())
     node.on('data', (chunk: Buffer) => {
-      if (!chunk.includes(ENGINE_SETUP)) return
-      if (isBrokerDown) node.destroy()
-      else engineSockets.add(node)
+      if (chunk.includes(ENGINE_SETUP)) {
+        if (isBrokerDown) node.destroy()
+        else engineSockets.add(node)
+      } else if (hold !== undefined && chunk.includes(hold.sql)) {
+        const { onHeld } = hold
+        hold = undefined
+        node.cork()
+        database.once('data', () => onHeld(() => node.uncork()))
+      }
     })
     node.pipe(database).pipe(node)
   })
@@ -34,6 +46,10 @@ export async function startDatabaseLink (t: Teardown, postgres: PostgresServer) 
     },
     restoreBroker (): void {
       isBrokerDown = false
+    },
+    /** Holds back the reply to the next query with this SQL. Resolves with what releases it. */
+    holdReply (sql: string): Promise<() => void> {
+      return new Promise((resolve) => { hold = { sql, onHeld: resolve } })
     }
   }
 }

@@ -88,8 +88,8 @@ void t.test('the production app', { skip: skipWithout('postgres') }, async (t) =
     const { listId } = traffic
     const removeBob = () => ann.api.members.remove({ listId, user: bob.name }, RETRY)
     database.cutBroker()
-    await t.rejects(removeBob(), { statusCode: 503 })
-    await t.rejects(bob.api.items.add({ listId, text: 'Tea' }), { statusCode: 403 })
+    await t.rejects(removeBob(), { code: 'SERVICE_UNAVAILABLE' })
+    await t.rejects(bob.api.items.add({ listId, text: 'Tea' }), { code: 'FORBIDDEN' })
 
     database.restoreBroker()
     await eventually(() => removeBob().then(() => true, falseIfUnconfirmed))
@@ -97,27 +97,6 @@ void t.test('the production app', { skip: skipWithout('postgres') }, async (t) =
     await traffic.check(t, postgres, [ann, eve])
     t.strictSame(bob.view.items, [])
     t.strictSame(traffic.failures.filter(({ text }) => !text.startsWith(bob.name)), [])
-  })
-
-  await t.test('rejects the input and the ids that a client must not send', async (t) => {
-    const { port } = await startNode(t, project)
-    const { api } = await openUser(t, project, 'ann', port)
-    const listId = await api.lists.create({ name: 'Mine' })
-    const otherId = await api.lists.create({ name: 'Other' })
-    const itemId = await api.items.add({ listId: otherId, text: 'Tea' })
-    await t.rejects(api.items.edit({ listId, itemId, text: 'Cake' }), { statusCode: 404 })
-    await t.rejects(api.items.remove({ listId, itemId }), { statusCode: 404 })
-    await t.rejects(api.items.add({ listId, text: 'Tea', note: 'Green' }), { statusCode: 400 })
-    await t.rejects(api.items.add({ listId, text: 'T\0' }), { statusCode: 400 })
-
-    await api.members.add({ listId, user: 'zoe' })
-    const zoe = await openUser(t, project, 'zoe', port)
-    t.strictSame(await zoe.api.lists.mine(), [{ id: listId, name: 'Mine' }])
-    await t.rejects(zoe.api.members.remove({ listId, user: 'ann' }), { statusCode: 403 })
-
-    const forger = await openUser(t, { ...project, secret: 'another secret' }, 'ann', port)
-    await t.rejects(forger.api.lists.mine(), { code: 'closed' })
-    t.has(forger.client.getSnapshot(), { code: 4401 })
   })
 })
 

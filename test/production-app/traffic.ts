@@ -4,7 +4,7 @@ import type { PostgresServer } from '../helpers/postgres.ts'
 import { eventually, RETRY, type User } from './user.ts'
 
 const SAVED = 'Saved'
-export const UNKNOWN = 'This may or may not be saved'
+export const UNKNOWN = 'May not be saved'
 
 /** Records each text that an item has had, in the order of the commits. */
 export const AUDIT = `
@@ -56,7 +56,7 @@ export class Traffic {
     const stored: string[] = audit.map(({ text }) => text)
     const wrong = this.writes.filter(({ text, outcome }) => {
       const count = stored.filter((other) => other === text).length
-      return outcome === UNKNOWN ? count > 1 : count !== Number(outcome === SAVED)
+      return outcome.startsWith(UNKNOWN) ? count > 1 : count !== Number(outcome === SAVED)
     })
     t.strictSame(wrong, [], `each of ${this.writes.length} writes has the reported outcome`)
 

@@ -13,19 +13,19 @@ export type User = Awaited<ReturnType<typeof openUser>>
 
 /** Runs the project's client, 10 ms away from a node. `link.targetPort` is the next node. */
 export async function openUser (
-  t: Teardown, { folder, secret }: Project, name: string, port: number, firstLifetime = '1h'
+  t: Teardown, { folder, secret }: Project, id: string | number, port: number, firstLifetime = '1h'
 ) {
   const load = createRequire(join(folder, 'package.json'))
   const { describeFailure, openClient } = load('./src/client.ts')
   const { viewList } = load('./src/view.ts')
   const sign = (expiresIn: string): string =>
-    load('fast-jwt').createSigner({ key: secret, expiresIn })({ sub: name })
+    load('fast-jwt').createSigner({ key: secret, expiresIn })({ sub: id })
 
   const link = await startProxy(t, port)
   link.delayMs = 10
   const login = { refreshes: 0 }
   const { client, api } = openClient(`ws://127.0.0.1:${link.port}/ws`, {
-    user: name,
+    user: id,
     getToken ({ refresh }: { refresh: boolean }) {
       if (refresh) login.refreshes++
       return sign(login.refreshes === 0 ? firstLifetime : '1h')
@@ -39,7 +39,7 @@ export async function openUser (
       Object.assign(view, { items, status })
     })
   }
-  return { name, client, api, link, login, view, watch, describeFailure }
+  return { name: String(id), client, api, link, login, view, watch, describeFailure }
 }
 
 /** Like `until`, for what can take a client's longest backoff. */

@@ -24,6 +24,7 @@ void test('a member sees the changes of a list until they are removed', async (t
   assert.deepEqual(await changes.next(), { event: 'saved', item: { id, text: 'Tea' } })
 
   await ann.members.remove({ listId, user: 'bob' })
-  assert.equal((await changes.revoked()).code, 'REMOVED')
+  await changes.revoked()
+  await assert.rejects(bob.items.watch({ listId }), { statusCode: 403 })
   await assert.rejects(bob.items.add({ listId, text: 'Cake' }), { statusCode: 403 })
 })

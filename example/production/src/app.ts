@@ -14,7 +14,7 @@ export async function setUp (app: FastifyInstance): Promise<void> {
 
   app.setValidatorCompiler(validatorCompiler)
   app.setSerializerCompiler(serializerCompiler)
-  await app.register(jwt, { secret: JWT_SECRET })
+  await app.register(jwt, { secret: JWT_SECRET, verify: { requiredClaims: ['sub', 'exp'] } })
   await app.register(postgres, {
     connectionString: DATABASE_URL,
     connectionTimeoutMillis: 5000,
@@ -27,7 +27,7 @@ export async function setUp (app: FastifyInstance): Promise<void> {
     maxConnections: 10_000,
     maxConnectionsPerKey: 100,
     maxMessageBytes: 16_384,
-    rateLimit: { messages: 500, bytes: 1_000_000, intervalMs: 5000, over: 'wait' }
+    rateLimit: { messages: 50, intervalMs: 5000, over: 'wait' }
   })
 
   app.get('/ws', route)

@@ -12,11 +12,15 @@ export type Api = ReturnType<typeof openClient>['api']
 
 /** Tells the user what is known about a write that has failed. */
 export function describeFailure (error: unknown): string {
+  // A retry is authorized again, so its first attempt may have been saved before a removal.
+  if (error instanceof ReplyError && error.statusCode === 403) {
+    return `May not be saved: ${error.message}`
+  }
   if (error instanceof ReplyError && error.statusCode < 500) {
     return `Rejected: ${error.message}`
   }
   if (error instanceof ClientError && !error.sent) {
     return 'Not saved'
   }
-  return 'This may or may not be saved'
+  return 'May not be saved'
 }

@@ -5,6 +5,8 @@ import { announce, watch } from './changes.ts'
 import { Id, Text } from './procedure.ts'
 import { writeOnce } from './write-once.ts'
 
+const MAX_ITEMS = 1000
+const ListIsFull = createError('LIST_IS_FULL', 'This list is full', 409)
 const NoSuchItem = createError('NO_SUCH_ITEM', 'This list has no such item', 404)
 
 const add = member.mutation({
@@ -12,6 +14,13 @@ const add = member.mutation({
   output: Id,
   // An insert replaces nothing, so it has no target.
   handler: ({ listId, text }, call) => writeOnce(call, null, async (db) => {
+    const { rows: [{ count }] } = await db.query(
+      'SELECT count(*)::integer FROM items WHERE list_id = $1',
+      [listId]
+    )
+    if (count >= MAX_ITEMS) {
+      throw new ListIsFull()
+    }
     const { rows: [item] } = await db.query(
       'INSERT INTO items (list_id, text) VALUES ($1, $2) RETURNING id, text',
       [listId, text]

@@ -29,9 +29,8 @@ export const members = {
       await writeOnce(call, accessTo(listId, user), async (db) => {
         await db.query('DELETE FROM members WHERE list_id = $1 AND user_id = $2', [listId, user])
       })
-      // Revoke after the commit, or the user could join again. A repeated call gets here too.
-      const reason = { code: 'REMOVED', message: 'You were removed from this list' }
-      await call.server.websock.revoke(accessTo(listId, user), reason)
+      // Revoke after the commit, or the user could pass the check again.
+      await call.server.websock.revoke(accessTo(listId, user), { statusCode: 503 })
     }
   })
 }

@@ -3,11 +3,13 @@ import { items } from './items.ts'
 import { lists } from './lists.ts'
 import { members } from './members.ts'
 
+interface Claims { sub: string | number, exp: number }
+
 export const route = defineWebsocketRoute({
   websocketHandler: {
     async init ({ request }, ws) {
-      const { sub } = await ws.authenticate(() => request.jwtVerify<{ sub: string, exp: number }>())
-      return ws.ok({ user: sub })
+      const { sub } = await ws.authenticate(() => request.jwtVerify<Claims>())
+      return ws.ok({ user: String(sub) })
     },
     procedures: { lists, members, items }
   }

@@ -1,11 +1,15 @@
-// A client for trying the app: node src/terminal.ts USER PORT [LIST]
+// A client for trying the app. Without a list's number, it creates a list.
 import { createInterface } from 'node:readline'
 import { createSigner } from 'fast-jwt'
 import { describeFailure, openClient } from './client.ts'
 import { viewList } from './view.ts'
 
 const HELP = 'Commands: add TEXT, edit ID TEXT, delete ID, invite USER, remove USER'
-const [user = 'ann', port = '3000', list] = process.argv.slice(2)
+const [user, port = '3000', list] = process.argv.slice(2)
+if (user === undefined || !/^\d+$/.test(port) || !/^\d*$/.test(list ?? '')) {
+  console.error('Usage: node --env-file=.env src/terminal.ts USER [PORT] [LIST_NUMBER]')
+  process.exit(1)
+}
 
 // This stands in for your login service. A real client never has the secret.
 const sign = createSigner({ key: process.env['JWT_SECRET'] ?? '', expiresIn: '1m' })
@@ -40,15 +44,24 @@ for await (const line of createInterface({ input: process.stdin })) {
 client.close()
 
 async function runCommand (line: string): Promise<unknown> {
-  const [command, ...words] = line.trim().split(/\s+/)
-  const text = words.join(' ')
-  const itemId = Number.parseInt(text) || 0
-  switch (command) {
-    case 'add': return api.items.add({ listId, text }, retry)
-    case 'edit': return api.items.edit({ listId, itemId, text: words.slice(1).join(' ') }, retry)
-    case 'delete': return api.items.remove({ listId, itemId }, retry)
-    case 'invite': return api.members.add({ listId, user: text }, retry)
-    case 'remove': return api.members.remove({ listId, user: text }, retry)
-    default: return console.log(HELP)
+  const [command = '', ...words] = line.trim().split(/\s+/)
+  const [first = '', ...rest] = words
+  const itemId = /^\d+$/.test(first) ? Number(first) : undefined
+
+  if (command === 'add') {
+    return api.items.add({ listId, text: words.join(' ') }, retry)
   }
+  if (command === 'edit' && itemId !== undefined) {
+    return api.items.edit({ listId, itemId, text: rest.join(' ') }, retry)
+  }
+  if (command === 'delete' && itemId !== undefined && words.length === 1) {
+    return api.items.remove({ listId, itemId }, retry)
+  }
+  if (command === 'invite' && words.length === 1) {
+    return api.members.add({ listId, user: first }, retry)
+  }
+  if (command === 'remove' && words.length === 1) {
+    return api.members.remove({ listId, user: first }, retry)
+  }
+  console.log(HELP)
 }

@@ -24,6 +24,9 @@ export function viewList (
         items.set(change.item.id, change.item)
       } else if (change.event === 'deleted') {
         items.delete(change.itemId)
+      } else {
+        // A newer server has a kind of change that this page does not know.
+        status = 'outdated: reload the page'
       }
       update()
     },
