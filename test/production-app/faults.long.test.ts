@@ -5,7 +5,7 @@ import { FUZZ_SEED, pick, randomFrom } from '../helpers/random.ts'
 import { startDatabaseLink } from './database-link.ts'
 import { installProject, startNode, type Project } from './project.ts'
 import { AUDIT, Traffic, UNKNOWN } from './traffic.ts'
-import { eventually, openUser, RETRY, type User } from './user.ts'
+import { eventually, openUser, RETRY, type Lifetimes, type User } from './user.ts'
 
 const TERMINATE_A_TRANSACTION = `
   SELECT pg_terminate_backend(pid) FROM pg_stat_activity
@@ -76,7 +76,7 @@ void t.test('the production app', { skip: skipWithout('postgres') }, async (t) =
   })
 
   await t.test('loses no write when a token expires', async (t) => {
-    const { users, traffic } = await startApp(t, project, '3s')
+    const { users, traffic } = await startApp(t, project, { first: '3s', later: '1h' })
     await eventually(() => users.every(({ login }) => login.refreshes > 0))
     await traffic.progress()
     await traffic.check(t, postgres)
@@ -101,14 +101,14 @@ void t.test('the production app', { skip: skipWithout('postgres') }, async (t) =
 })
 
 /** Starts two nodes, and three members of a new list. Resolves when all of them are writing. */
-async function startApp (t: Test, project: Project, tokenLifetime?: string) {
+async function startApp (t: Test, project: Project, lifetimes?: Lifetimes) {
   const database = await startDatabaseLink(t, project.postgres)
   const addNode = () => startNode(t, project, { DATABASE_URL: database.url })
   const nodes = await Promise.all([addNode(), addNode()])
   const users = await Promise.all([
-    openUser(t, project, 'ann', nodes[0].port, tokenLifetime),
-    openUser(t, project, 'bob', nodes[1].port, tokenLifetime),
-    openUser(t, project, 'eve', nodes[0].port, tokenLifetime)
+    openUser(t, project, 'ann', nodes[0].port, lifetimes),
+    openUser(t, project, 'bob', nodes[1].port, lifetimes),
+    openUser(t, project, 'eve', nodes[0].port, lifetimes)
   ])
   const [{ api }] = users
   const listId = await api.lists.create({ name: t.name }, RETRY)

@@ -12,6 +12,8 @@ void t.test('the manual shows each file of the project, except for the terminal'
   const unshown = readdirSync(join(ROOT, PRODUCTION_APP, 'src'))
     .filter((name) => !manual.includes(readPage(`${PRODUCTION_APP}/src/${name}`)))
   t.strictSame(unshown, ['terminal.ts'])
+  const tables = findCodeBlock('docs/guides/reliable-writes.md', 'CREATE TABLE')
+  t.ok(readPage(`${PRODUCTION_APP}/schema.sql`).includes(tables), 'the tables of writeOnce')
 })
 
 void t.test('the installed project', { skip: skipWithout('postgres') }, async (t) => {

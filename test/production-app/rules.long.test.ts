@@ -1,11 +1,14 @@
 // The rules that the pages state for the production app, each with the program that needs it.
 import t, { type Test } from 'tap'
+import { createProcedure, typed } from '../../src/index.ts'
 import { skipWithout } from '../helpers/browser.ts'
+import { startServer } from '../helpers/server.ts'
 import { startDatabaseLink } from './database-link.ts'
 import { installProject, startNode } from './project.ts'
 import { eventually, openUser, RETRY } from './user.ts'
 
 const FORBIDDEN = { code: 'FORBIDDEN' }
+const WAITING_LOCKS = "SELECT FROM pg_locks WHERE locktype = 'transactionid' AND NOT granted"
 
 void t.test('the production app', { skip: skipWithout('postgres') }, async (t) => {
   const project = await installProject(t)
@@ -27,6 +30,12 @@ void t.test('the production app', { skip: skipWithout('postgres') }, async (t) =
 
   await t.test('closes with 4401 for a token with another secret', async (t) => {
     const { api, client } = await openUser(t, { ...project, secret: 'another' }, 'ann', port)
+    await t.rejects(api.lists.mine(), { code: 'closed' })
+    t.has(client.getSnapshot(), { code: 4401 })
+  })
+
+  await t.test('closes with 4401 for a token that never expires', async (t) => {
+    const { api, client } = await openUser(t, project, 'ann', port, { first: null, later: null })
     await t.rejects(api.lists.mine(), { code: 'closed' })
     t.has(client.getSnapshot(), { code: 4401 })
   })
@@ -65,14 +74,25 @@ void t.test('the production app', { skip: skipWithout('postgres') }, async (t) =
     await t.rejects(api.items.remove({ listId, itemId }), { code: 'NO_SUCH_ITEM' })
   })
 
-  await t.test('rejects an unknown field, a NUL and one item too many', async (t) => {
+  await t.test('rejects an unknown field and a NUL', async (t) => {
     const { ann: { api }, listId } = await openList(t)
     await t.rejects(api.items.add({ listId, text: 'Tea', note: 'Green' }), /Unrecognized key/)
     await t.rejects(api.items.add({ listId, text: 'T\0' }), /text/)
+  })
+
+  await t.test('gives the last place in a list to one of two users', async (t) => {
+    const { ann, bob, listId } = await openList(t)
     await postgres.query(
-      "INSERT INTO items (list_id, text) SELECT $1, 'Tea' FROM generate_series(1, 999)", listId
+      "INSERT INTO items (list_id, text) SELECT $1, 'Tea' FROM generate_series(1, 998)", listId
     )
-    await t.rejects(api.items.add({ listId, text: 'Tea' }), { code: 'LIST_IS_FULL' })
+    const held = database.holdReply('SELECT count')
+    const first = ann.api.items.add({ listId, text: 'Milk' })
+    const release = await held
+    const second = t.rejects(bob.api.items.add({ listId, text: 'Cake' }), { code: 'LIST_IS_FULL' })
+    await eventually(async () => (await postgres.query(WAITING_LOCKS)).length > 0)
+    release()
+    await t.resolves(first)
+    await second
   })
 
   await t.test('shows a change that commits while the snapshot is on its way', async (t) => {
@@ -111,6 +131,29 @@ void t.test('the production app', { skip: skipWithout('postgres') }, async (t) =
     await ann.api.items.add({ listId, text: 'Milk' })
     await eventually(() => bob.view.items.length !== 1)
     t.equal(bob.view.status, 'live')
+  })
+
+  await t.test('asks for a reload if a newer server sends an unknown change', async (t) => {
+    const watch = createProcedure().join({
+      input: typed(),
+      message: typed<{ event: string }>(),
+      handler (_input, call) {
+        call.send({ event: 'cleared' })
+        return []
+      }
+    })
+    const newer = await startServer(t, (app) => app.get('/ws', {
+      websocketHandler: {
+        async init (_args, ws) {
+          await ws.authenticate(() => ({ sub: 'ann', exp: Date.now() / 1000 + 3600 }))
+        },
+        procedures: { items: { watch } }
+      }
+    }))
+    const ann = await openUser(t, project, 'ann', newer.port)
+    ann.watch(1)
+    await eventually(() => !['loading', 'live'].includes(ann.view.status))
+    t.equal(ann.view.status, 'outdated: reload the page')
   })
 
   await t.test('never calls a saved write rejected or not saved', async (t) => {

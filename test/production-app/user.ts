@@ -1,6 +1,6 @@
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { setTimeout as later } from 'node:timers/promises'
+import { setTimeout as delay } from 'node:timers/promises'
 import { startProxy } from '../helpers/proxy.ts'
 import type { Teardown } from '../helpers/server.ts'
 import type { Project } from './project.ts'
@@ -9,17 +9,21 @@ export const RETRY = { retry: true }
 /** A backoff can last 30 s. */
 const TIMEOUT_MS = 90_000
 
+/** How long the first token and the later ones last, such as `'3s'`. With null, for ever. */
+export interface Lifetimes { first: string | null, later: string | null }
+
 export type User = Awaited<ReturnType<typeof openUser>>
 
 /** Runs the project's client, 10 ms away from a node. `link.targetPort` is the next node. */
 export async function openUser (
-  t: Teardown, { folder, secret }: Project, id: string | number, port: number, firstLifetime = '1h'
+  t: Teardown, { folder, secret }: Project, id: string | number, port: number,
+  { first, later }: Lifetimes = { first: '1h', later: '1h' }
 ) {
   const load = createRequire(join(folder, 'package.json'))
   const { describeFailure, openClient } = load('./src/client.ts')
   const { viewList } = load('./src/view.ts')
-  const sign = (expiresIn: string): string =>
-    load('fast-jwt').createSigner({ key: secret, expiresIn })({ sub: id })
+  const sign = (lifetime: string | null): string =>
+    load('fast-jwt').createSigner({ key: secret, expiresIn: lifetime ?? undefined })({ sub: id })
 
   const link = await startProxy(t, port)
   link.delayMs = 10
@@ -28,7 +32,7 @@ export async function openUser (
     user: id,
     getToken ({ refresh }: { refresh: boolean }) {
       if (refresh) login.refreshes++
-      return sign(login.refreshes === 0 ? firstLifetime : '1h')
+      return sign(login.refreshes === 0 ? first : later)
     }
   })
   t.teardown(() => client.close())
@@ -47,6 +51,6 @@ export async function eventually (condition: () => boolean | Promise<boolean>): 
   const deadline = performance.now() + TIMEOUT_MS
   while (!await condition()) {
     if (performance.now() > deadline) throw new Error(`never true: ${String(condition)}`)
-    await later(10)
+    await delay(10)
   }
 }

@@ -27,7 +27,7 @@ export async function setUp (app: FastifyInstance): Promise<void> {
     maxConnections: 10_000,
     maxConnectionsPerKey: 100,
     maxMessageBytes: 16_384,
-    rateLimit: { messages: 50, intervalMs: 5000, over: 'wait' }
+    rateLimit: { messages: 500, intervalMs: 5000, over: 'wait' }
   })
 
   app.get('/ws', route)

@@ -14,6 +14,8 @@ const add = member.mutation({
   output: Id,
   // An insert replaces nothing, so it has no target.
   handler: ({ listId, text }, call) => writeOnce(call, null, async (db) => {
+    // The lock keeps the count true until the commit.
+    await db.query('SELECT FROM lists WHERE id = $1 FOR NO KEY UPDATE', [listId])
     const { rows: [{ count }] } = await db.query(
       'SELECT count(*)::integer FROM items WHERE list_id = $1',
       [listId]
