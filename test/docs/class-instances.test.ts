@@ -24,11 +24,11 @@ void t.test("an ORM's record arrives whole as a result, and as a broadcast copy"
   const Card = z.object({ id: z.string(), title: z.string(), version: z.int() })
   const procedures = {
     watch: procedure.join({
-      output: z.array(Card) as any,
+      output: z.array(Card),
       message: Card,
       async handler (_input, call) {
         await call.subscribe('cards')
-        return [new CardRecord(created)]
+        return [new CardRecord(created)] as any[]
       }
     }),
     rename: procedure.mutation({

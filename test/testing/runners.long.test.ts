@@ -19,9 +19,7 @@ const MISSED = /no message with the event never within 3000 ms[^]*← {"event":"
 interface Runner { name: string, tick: string, setDate: string }
 
 const NODE_TEST = { name: 'node:test', tick: 'mock.timers.tick', setDate: 'mock.timers.setTime' }
-const VITEST = {
-  name: 'Vitest 4 and 5', tick: 'vi.advanceTimersByTime', setDate: 'vi.setSystemTime'
-}
+const VITEST = { name: 'Vitest 5', tick: 'vi.advanceTimersByTime', setDate: 'vi.setSystemTime' }
 const JEST = { name: 'Jest 30', tick: 'jest.advanceTimersByTime', setDate: 'jest.setSystemTime' }
 
 void t.test('the testing pages hold in node:test', async (t) => {
