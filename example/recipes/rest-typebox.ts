@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import swagger from '@fastify/swagger'
-import { TypeBoxValidatorCompiler, type TypeBoxTypeProvider } from '@fastify/type-provider-typebox'
+import type { TypeBoxTypeProvider } from '@fastify/type-provider-typebox'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { createCaller, createProcedure, type Caller } from 'fastify-websock'
 import { Type, type Static } from 'typebox'
@@ -64,11 +64,7 @@ interface BooksOptions {
 }
 
 export async function books (app: FastifyInstance, { authenticate }: BooksOptions): Promise<void> {
-  // Another library's compilers would accept these schemas, and then fail each request.
-  const { validatorCompiler = TypeBoxValidatorCompiler, serializerCompiler } = app
-  if (validatorCompiler !== TypeBoxValidatorCompiler || serializerCompiler !== undefined) {
-    throw new Error('These routes need compilers for JSON Schema. With zod, use rest-zod.ts')
-  }
+  checkCompilers(app)
   app.setErrorHandler(handleError)
   await app.register(swagger, { openapi: {} })
   const routes = app.withTypeProvider<TypeBoxTypeProvider>()
@@ -106,4 +102,19 @@ export async function books (app: FastifyInstance, { authenticate }: BooksOption
   })
 
   routes.get('/openapi.json', { schema: { hide: true } }, () => app.swagger())
+}
+
+/** zod's compilers accept a JSON Schema, and then fail each request, so try them at startup. */
+function checkCompilers (app: FastifyInstance): void {
+  const route = { schema: Type.Object({}), method: 'POST', url: '/books' }
+  try {
+    const { error } = Object(app.validatorCompiler?.({ ...route, httpPart: 'body' })({}))
+    if (error !== undefined) {
+      throw error
+    }
+    app.serializerCompiler?.({ ...route, httpStatus: '200' })({})
+  } catch (cause) {
+    const message = 'These routes need compilers for JSON Schema. With zod, use rest-zod.ts'
+    throw new Error(message, { cause })
+  }
 }

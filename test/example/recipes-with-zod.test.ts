@@ -3,6 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { TypeBoxValidatorCompiler } from '@fastify/type-provider-typebox'
+import { Ajv } from 'ajv'
 import Fastify, { type FastifyInstance, type FastifyPluginAsync } from 'fastify'
 import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
 import t, { type Test } from 'tap'
@@ -84,6 +85,15 @@ for (const { file, name } of recipes) {
         const starting = findBrokenSchemas(t, await buildZodApp(hasSerializer), plugin)
         t.match(await starting.catch(String), /With zod, use rest-zod/)
       }
+    })
+
+    void t.test(`${file} starts in an app with its own compilers for JSON Schema`, async (t) => {
+      const app = Fastify()
+      const ajv = new Ajv({ strict: false })
+      app.setValidatorCompiler(({ schema }) => ajv.compile(schema))
+      app.setSerializerCompiler(() => (data) => JSON.stringify(data))
+      await app.register(load('fastify-websock'))
+      t.strictSame(await findBrokenSchemas(t, app, plugin), [])
     })
     continue
   }
