@@ -1,10 +1,14 @@
 import t, { type Test } from 'tap'
 import { spawn } from 'node:child_process'
+import { tracingChannel } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { setInterval, setTimeout as later } from 'node:timers/promises'
-import type { WebsocketRef, WebsocketTimer } from '../../src/index.ts'
+import {
+  defineWebsocketRoute, typed, type WebsocketRef, type WebsocketTimer
+} from '../../src/index.ts'
+import { drive } from '../../src/testing/index.ts'
 import { connect, connectAndSend, endAfter } from '../helpers/client.ts'
 import { startEndings, type Loose } from '../helpers/endings.ts'
 import { startRoute } from '../helpers/server.ts'
@@ -35,20 +39,98 @@ void t.test('postAfter fires once, and postInterval until it is cancelled', asyn
   t.equal(received.length, 5)
 })
 
-void t.test('a cancelled postAfter still delivers an info that is in the mailbox', async (t) => {
+/** Each starts a timer that is due within a millisecond. */
+const TIMERS: Record<string, (ws: Parameters<Call>[0], info: string) => WebsocketTimer> = {
+  postAfter: (ws, info) => ws.postAfter(info, 1),
+  postAt: (ws, info) => ws.postAt(info, Date.now()),
+  postInterval: (ws, info) => ws.postInterval(info, 1)
+}
+
+/** Records the callbacks that the tracing channel reports. */
+function traceCallbacks (t: Test): string[] {
+  const callbacks: string[] = []
+  const { start } = tracingChannel('fastify-websock:callback')
+  const record = (event: unknown) => { callbacks.push((event as { callback: string }).callback) }
+  start.subscribe(record)
+  t.teardown(() => start.unsubscribe(record))
+  return callbacks
+}
+
+for (const [method, startTimer] of Object.entries(TIMERS)) {
+  void t.test(`a cancelled ${method} leaves no trace of an info that was queued`, async (t) => {
+    const traced = traceCallbacks(t)
+    const server = await startRoute(t, {
+      async init (_args, ws) {
+        // The second wait also lets the turn end, which moves the info into the queue.
+        for (const waits of [1, 2, 1, 2]) {
+          const timer = startTimer(ws, 'cancelled')
+          // Timers with the same delay fire in the order of their creation.
+          for (let wait = 0; wait < waits; wait++) await later(1)
+          timer.cancel()
+          timer.cancel()
+        }
+        ws.post('end')
+      },
+      handleInfo: (info, _state, ws) => ws.push(String(info))
+    }, { maxMailboxInfos: 1 })
+    const client = await connect(t, server.url('/'))
+    t.equal(await client.next(), 'end', 'the cancelled infos take no room')
+    t.strictSame(traced, ['init', 'handleInfo'])
+  })
+
+  void t.test(`a ${method} that is cancelled outside a callback delivers nothing`, async (t) => {
+    const traced = traceCallbacks(t)
+    const server = await startRoute(t, {
+      init (_args, ws) {
+        const timer = startTimer(ws, 'cancelled')
+        setTimeout(() => {
+          timer.cancel()
+          ws.post('end')
+        }, 1)
+        // Makes both timers overdue, so that they fire in one turn.
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3)
+      },
+      handleInfo: (info, _state, ws) => ws.push(String(info))
+    })
+    const client = await connect(t, server.url('/'))
+    t.equal(await client.next(), 'end')
+    t.strictSame(traced, ['init', 'handleInfo'])
+  })
+}
+
+void t.test('an info cancels one that is due at the same time, and no other', async (t) => {
   const server = await startRoute(t, {
-    async init (_args, ws) {
-      const timer = ws.postAfter('queued', 1)
-      // Timers with the same delay fire in the order of their creation.
-      await later(1)
-      timer.cancel()
-      ws.post('end')
+    init (_args, ws) {
+      const time = Date.now()
+      ws.postAt('first', time)
+      const second = ws.postAt('second', time)
+      ws.postAt('third', time)
+      return ws.ok(second)
     },
-    handleInfo: (info, _state, ws) => ws.push(String(info))
+    handleInfo (info, second, ws) {
+      second.cancel()
+      return ws.push(String(info))
+    }
   })
   const client = await connect(t, server.url('/'))
-  t.equal(await client.next(), 'queued')
-  t.equal(await client.next(), 'end')
+  t.strictSame([await client.next(), await client.next()], ['first', 'third'])
+})
+
+void t.test('drive delivers nothing from a timer that a waiting callback cancels', async (t) => {
+  await using driven = await drive(defineWebsocketRoute({
+    schema: { websocket: { receive: typed<object>(), send: typed<object>() } },
+    websocketHandler: {
+      init: (_args, ws) => ws.ok(ws.postAfter('too late', 1_000)),
+      async handleIn (_answer, timer, ws) {
+        await ws.ask({ sure: true }, { timeoutMs: 2_000 }).catch(() => {})
+        timer.cancel()
+        return ws.push({ info: 'accepted' })
+      },
+      handleInfo: (info, _timer, ws) => ws.push({ info })
+    }
+  }), { rejectOnError: true })
+  t.match(await driven.receiveRaw('{}'), [{ sure: true }])
+  t.strictSame(await driven.advance(3_000), [{ info: 'accepted' }])
 })
 
 void t.test('an interval queues at most one tick behind a slow handler', async (t) => {

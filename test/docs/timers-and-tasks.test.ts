@@ -32,7 +32,7 @@ test('each message resets the timeout', async (t, clock) => {
   t.equal(stats()?.messagesSent, 1)
 })
 
-test('ignores the info of a timer that fired before it was cancelled', async (t, clock) => {
+test('a timer that fired before it was cancelled does not ask', async (t, clock) => {
   const printed = await loadHandler('/support')
   const busy = gate()
   const calls: string[] = []
@@ -56,8 +56,9 @@ test('ignores the info of a timer that fired before it was cancelled', async (t,
   await until(() => calls.includes('handleIn'))
   await clock.advance(60_000)
   busy.open()
-  await until(() => calls.includes('handleInfo'))
+  await turns(2)
   await clock.advance(59_000)
+  t.strictSame(calls, ['handleIn'])
   t.equal(app.websock.stats().routes['/']?.messagesSent, 0)
   await clock.advance(1000)
   t.equal(await client.next(), 'Are you still there?')
