@@ -1,5 +1,6 @@
 import type { IncomingMessage, Server } from 'node:http'
 import type { Duplex } from 'node:stream'
+import { hideLoginsOfRequests } from './credentials.ts'
 import { isWebsocketUpgrade } from './handshake.ts'
 import { wrapServerMethod, type ServerMethod } from './server-methods.ts'
 
@@ -77,6 +78,7 @@ export class SharedServer {
 
   #patch (): void {
     const server = this.#server
+    hideLoginsOfRequests()
     const restoreEmit = wrapServerMethod(server, 'emit', (emit) => {
       this.#emit = emit
       return (event, ...args) => {
