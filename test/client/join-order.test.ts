@@ -94,7 +94,9 @@ for (const isAnswered of [true, false]) {
 }
 
 void t.test('a join of onOpen goes ahead of the queue', async (t) => {
-  const { sim, join, mutate, sent } = setUp(t, { onOpen: () => { join('of onOpen') } })
+  const { sim, join, mutate, sent } = setUp(t, {
+    onOpen: () => { join('of onOpen') }, scope: () => 'same'
+  })
   mutate('mutation')
   join('join')
   await sim.settle()

@@ -68,7 +68,9 @@ async function startChat (t: Test, websock: WebsockOptions = {}) {
     }, {
       ...options,
       firstWaitMs: 10,
-      onOpen () { client.send({ event: 'auth', token }) }
+      onOpen () { client.send({ event: 'auth', token }) },
+      // The token changes, but its user does not.
+      scope: () => 'ann'
     })
     t.teardown(() => client.close())
     return createApi(client)

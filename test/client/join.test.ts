@@ -108,7 +108,9 @@ void t.test('treats $topic as an ordinary field on a client without joins', asyn
 })
 
 void t.test('sends onOpen messages, rejoins, retried requests and then the queue', async (t) => {
-  const sim: Simulation = new Simulation(t, { onOpen: () => sim.client.send({ text: 'auth' }) })
+  const sim: Simulation = new Simulation(t, {
+    onOpen: () => sim.client.send({ text: 'auth' }), scope: () => 'ann'
+  })
   await sim.settle()
   track(sim.client.request({ text: 'retried' }, { retry: true }))
   watchCards(sim.client, { text: 'old join' })

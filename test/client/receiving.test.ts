@@ -52,6 +52,7 @@ void t.test('passes the errors of callbacks to onError, and calls the others', a
   const sim = await simulate(t, {
     onError: (error) => errors.push((error as Error).message),
     onOpen: fail('onOpen'),
+    scope: () => 'same',
     onMessage: fail('onMessage')
   })
   const received: unknown[] = []
@@ -70,6 +71,7 @@ void t.test('turns an error of onError into an unhandled rejection', async (t) =
   const uncaught = catchUncaught(t)
   const sim = new Simulation(t, {
     onOpen () { throw new Error('onOpen') },
+    scope: () => 'same',
     onError () { throw new Error('onError') }
   })
   await sim.settle()

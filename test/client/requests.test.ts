@@ -121,7 +121,9 @@ void t.test('rejects on a disconnect, and does not resend without retry', async 
 })
 
 void t.test('resends requests in order, after onOpen and before the queue', async (t) => {
-  const sim: Simulation = new Simulation(t, { onOpen: () => sim.client.send({ text: 'auth' }) })
+  const sim: Simulation = new Simulation(t, {
+    onOpen: () => sim.client.send({ text: 'auth' }), scope: () => 'ann'
+  })
   await sim.settle()
   for (const text of ['a', 'b', 'c']) track(sim.client.request({ text }, { retry: true }))
   acknowledge(sim.socket.sent.find(({ text }) => text === 'b') as Fields, sim.socket)

@@ -11,7 +11,8 @@ const say = (text: string): Message => ({ event: 'say', text })
 void t.test('sends the messages of onOpen, then the queue, then new messages', async (t) => {
   const server = await startScripted(t)
   const client = connect(t, server.url, {
-    onOpen: () => t.equal(client.send(say('hello')), 'sent')
+    onOpen: () => t.equal(client.send(say('hello')), 'sent'),
+    scope: () => 'same'
   })
   t.equal(client.send(say('a')), 'queued')
   t.equal(client.send(say('b')), 'queued')

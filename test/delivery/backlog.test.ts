@@ -88,7 +88,8 @@ const rateLimit = { messages: 100, intervalMs: 5000 }
 
 test('the backlog leaves room in a rate limit for what onOpen has sent', async (t, clock) => {
   const { site, sender } = await startAnswering(t, { options: { rateLimit } }, {
-    onOpen: () => sender.send(...range(1, 70))
+    onOpen: () => sender.send(...range(1, 70)),
+    scope: () => 'same'
   })
   sender.send(...range(71, 140))
   await site.untilReceived(95)

@@ -71,6 +71,7 @@ test('reports an invalid message that is queued when the goodbye arrives as inva
 test('a close in onOpen, before the first receipt, still gets its report', async (t) => {
   const site = await Site.start(t, { script: { 2: crash } })
   const sender: Sender = new Sender(t, site, {
+    scope: () => 'same',
     onOpen () {
       sender.send(1, 2, 3)
       sender.close()

@@ -1,6 +1,6 @@
 import { WebSocket } from 'ws'
 import {
-  ClientError, connect, createApi, ReplyError, type Client, type LostReason
+  ClientError, connect, createApi, ReplyError, type Client, type ClientOptions, type LostReason
 } from '../../src/client/index.ts'
 import { pick, type Random } from '../helpers/random.ts'
 import { INVALID } from './site.ts'
@@ -22,6 +22,7 @@ export interface Task {
   readonly text?: unknown
 }
 
+interface Contract { send: any, receive: any, Procedures: any }
 type Fault = 'throws' | 'stops' | 'guard' | 'invalid' | 'too big'
 /** What the device was told. A call is `answered` with its result, or `rejected` with an error. */
 type Report = LostReason | 'dropped' | 'answered' | 'rejected'
@@ -49,9 +50,9 @@ export interface Disconnect {
 
 /**
  * How the document is selected. With `changing`, `onOpen` picks another without a message. With
- * `switching` and `scoped`, messages do, and `scoped` also sends a new token each time.
+ * `switching` and `renewing`, messages do, and `renewing` also sends a new token each time.
  */
-const OPENINGS = ['none', 'none', 'silent', 'same', 'changing', 'switching', 'scoped'] as const
+const OPENINGS = ['none', 'none', 'silent', 'same', 'changing', 'switching', 'renewing'] as const
 
 /** A client with random habits, and the record of its tasks. */
 export class Device {
@@ -77,7 +78,7 @@ export class Device {
   hasSentSinceOpen = false
   readonly #random: Random
   readonly #isLimited: boolean
-  readonly #client: Client<{ send: any, receive: any, Procedures: any }>
+  readonly #client: Client<Contract>
   readonly #sockets: WebSocket[] = []
   #document = 0
   #tokens = 0
@@ -95,7 +96,7 @@ export class Device {
     this.sendsOversized = random(2) === 0
     this.#random = random
     this.#isLimited = isLimited
-    this.#client = connect(findUrl, {
+    const options: ClientOptions<Contract, 'event', 'ref'> = {
       WebSocket: class extends WebSocket {
         constructor (url: string | URL) {
           super(url)
@@ -111,10 +112,10 @@ export class Device {
       ping: false,
       connectTimeoutMs: Infinity,
       onDrop: (task) => this.#report(task, 'dropped'),
-      onLost: (task, reason) => this.#report(task, reason),
-      ...this.onOpen !== 'none' && { onOpen: () => this.#openDocument() },
-      ...this.onOpen === 'scoped' && { scope: () => this.#document }
-    })
+      onLost: (task, reason) => this.#report(task, reason)
+    }
+    const opening = { onOpen: () => this.#openDocument(), scope: () => this.#document }
+    this.#client = connect(findUrl, this.onOpen === 'none' ? options : { ...options, ...opening })
     this.#client.subscribe(({ status }) => this.#recordStatus(status))
     this.#client.answer('confirm', () => ({ n: 0 }))
   }
@@ -142,10 +143,9 @@ export class Device {
   }
 
   switchDocument (): void {
-    if (this.onOpen !== 'switching' && this.onOpen !== 'scoped') return
+    if (this.onOpen !== 'switching' && this.onOpen !== 'renewing') return
     this.hasSentSinceOpen = true
     this.#document = this.#random(3)
-    // The same message as in `onOpen`. Only `scope` could notice a return by another one.
     this.#client.send({ n: 0, open: this.#document })
   }
 
@@ -175,10 +175,9 @@ export class Device {
 
   #openDocument (): void {
     if (this.onOpen === 'silent') return
-    // The first connection has no earlier one with which the client could compare it.
-    if (this.onOpen === 'changing' && this.#tokens > 0) this.#document = this.#random(2)
+    if (this.onOpen === 'changing') this.#document = this.#random(2)
     this.#tokens++
-    const login = this.onOpen === 'scoped' && { token: this.#tokens }
+    const login = this.onOpen === 'renewing' && { token: this.#tokens }
     this.#client.send({ n: 0, open: this.#document, ...login })
   }
 

@@ -47,7 +47,7 @@ const RULES: Record<string, Rule> = {
   },
   'on a good link, only faulty tasks go unhandled': ({ isHandled, reports, task }, device) => {
     if (isHandled || task.fault !== undefined || device.hasBadLink || device.leaves) return true
-    const changesState = ['changing', 'switching', 'scoped'].includes(device.onOpen)
+    const changesState = ['changing', 'switching', 'renewing'].includes(device.onOpen)
     return changesState && reports.includes('dropped')
   }
 }

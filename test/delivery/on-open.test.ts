@@ -1,8 +1,8 @@
 // A waiting message is sent only into the state for which it was made.
-import type { ClientError } from '../../src/client/index.ts'
+import { connect, type ClientError } from '../../src/client/index.ts'
 import { replace } from '../client/simulation.ts'
 import type { Teardown } from '../helpers/server.ts'
-import { until } from '../helpers/until.ts'
+import { turns, until } from '../helpers/until.ts'
 import { test } from '../pubsub/frozen-clock.ts'
 import { Sender, settle, type Options } from './sender.ts'
 import { crash, INVALID, Site, type SiteSpec } from './site.ts'
@@ -16,7 +16,9 @@ async function startWith (
 ) {
   const site = await Site.start(t, spec)
   let index = 0
-  const sender: Sender = new Sender(t, site, { onOpen: () => onOpen(sender, index++), ...options })
+  const sender: Sender = new Sender(t, site, {
+    scope: () => 'ann', ...options, onOpen: () => onOpen(sender, index++)
+  })
   await sender.untilOpen()
   return { site, sender }
 }
@@ -30,7 +32,20 @@ function whenOffline ({ client }: Sender, action: () => unknown): void {
   })
 }
 
-test('resends behind the messages of an onOpen that sends the same again', async (t) => {
+for (const [name, scope] of Object.entries({ missing: undefined, 'not a function': 'ann' })) {
+  test(`connect throws for onOpen if scope is ${name}, and names both remedies`, async (t) => {
+    let attempts = 0
+    const url = (): string => `ws://127.0.0.1:0/${attempts++}`
+
+    t.throws(() => connect(url, { onOpen () {}, scope } as never), {
+      name: 'TypeError', message: /^onOpen needs scope.*return a constant.*use client\.subscribe$/
+    })
+    await turns()
+    t.equal(attempts, 0)
+  })
+}
+
+test('resends behind the messages of onOpen', async (t) => {
   const { sender } = await startWith(t, (sender) => sender.send(100, 101))
   sender.send(1, 2, 3)
 
@@ -39,9 +54,9 @@ test('resends behind the messages of an onOpen that sends the same again', async
   })
 })
 
-test('the same call in onOpen counts as the same, although its ref differs', async (t) => {
+test('resends behind a call of an async onOpen', async (t) => {
   const logins: unknown[] = []
-  const { sender } = await startWith(t, ({ api }) => logins.push(api.save({ n: 100 })))
+  const { sender } = await startWith(t, async ({ api }) => logins.push(api.save({ n: 100 })))
   await logins[0]
   sender.send(1, 2)
   await until(() => logins.length === 2)
@@ -50,42 +65,20 @@ test('the same call in onOpen counts as the same, although its ref differs', asy
   t.strictSame((await sender.finish()).runs, [[100, 1], [100, 2]])
 })
 
-test('the same request counts as the same, although its own ref recurs in it', async (t) => {
-  const { sender } = await startWith(t, ({ client }, index) => {
-    void settle(client.request({ n: 100, ref: String(index) }))
+test('reports messages and calls as not run if onOpen sends only after an await', async (t) => {
+  const { site, sender } = await startWith(t, async (sender) => {
+    await Promise.resolve()
+    sender.send(100)
   })
   sender.send(1, 2)
+  const call = settle(sender.api.save({ n: 3 }))
 
-  t.strictSame((await sender.finish()).runs, [[100, 1], [100, 2]])
-})
-
-const DIFFERENT_STARTS: Record<string, { onOpen: OnOpen, second: number[] }> = {
-  'another message': { onOpen: (sender, index) => sender.send(100 + index), second: [101] },
-  'one more message': {
-    onOpen: (sender, index) => sender.send(...[100, 101].slice(0, index + 1)), second: [100, 101]
-  },
-  'another order': {
-    onOpen: (sender, index) => sender.send(100 + index, 101 - index), second: [101, 100]
-  },
-  'nothing the second time': { onOpen: (sender, index) => index || sender.send(100), second: [] },
-  'only after an await': {
-    onOpen: (sender) => Promise.resolve().then(() => sender.send(100)), second: [100]
-  }
-}
-
-for (const [name, { onOpen, second }] of Object.entries(DIFFERENT_STARTS)) {
-  test(`reports messages and calls as not run if onOpen sends ${name}`, async (t) => {
-    const { site, sender } = await startWith(t, onOpen)
-    sender.send(1, 2)
-    const call = settle(sender.api.save({ n: 3 }))
-
-    t.strictSame(await call, { code: 'lost', sent: false })
-    await until(() => site.runs.length === 2)
-    const { runs, ...reports } = await sender.finish()
-    t.strictSame(runs[1], second)
-    t.strictSame(reports, { dropped: [2], lost: FAILED, ends: ['1011'] })
+  t.strictSame(await call, { code: 'lost', sent: false })
+  await until(() => site.runs.length === 2)
+  t.strictSame(await sender.finish(), {
+    runs: [[100, 1], [100]], dropped: [2], lost: FAILED, ends: ['1011']
   })
-}
+})
 
 test('an onOpen that sends nothing costs no message', async (t) => {
   const { sender } = await startWith(t, () => {})
@@ -94,38 +87,32 @@ test('an onOpen that sends nothing costs no message', async (t) => {
   t.strictSame((await sender.finish()).runs, [[1], [2]])
 })
 
-test('drops what precedes a message that restores the state of onOpen', async (t) => {
-  const { sender } = await startWith(t, (sender) => sender.send(100))
-  sender.send(101, 1, 2, 100, 3)
-
-  t.strictSame(await sender.finish(), {
-    runs: [[100, 101, 1], [100, 100, 3]], dropped: [2], lost: FAILED, ends: ['1011']
+test('drops an edit of another document, although the app has returned since', async (t) => {
+  let document = 100
+  const { sender } = await startWith(t, (sender) => sender.send(document), {
+    scope: () => document
   })
-})
-
-test('it does so too if that message has been cancelled', async (t) => {
-  const { sender } = await startWith(t, ({ api }) => { void settle(api.save({ n: 100 })) })
-  whenOffline(sender, () => {
-    const controller = new AbortController()
-    sender.send(2)
-    void t.rejects(sender.api.save({ n: 100 }, { signal: controller.signal }))
-    controller.abort()
-    sender.send(3)
-  })
-  sender.send(101, 1)
-  await until(() => sender.ends.length > 0)
+  document = 101
+  sender.send(document, 1, 2)
+  document = 100
+  sender.send(3)
 
   t.strictSame(await sender.finish(), {
     runs: [[100, 101, 1], [100, 3]], dropped: [2], lost: FAILED, ends: ['1011']
   })
 })
 
-test('a call with retry is not resent if the state of onOpen was restored after it', async (t) => {
-  const { site, sender } = await startWith(t, (sender) => sender.send(100))
+test('a call with retry is not resent if the app has left its scope since', async (t) => {
+  let document = 100
+  const { site, sender } = await startWith(t, (sender) => sender.send(document), {
+    scope: () => document
+  })
   sender.socket.pause()
-  sender.send(101)
+  document = 101
+  sender.send(document)
   const call = settle(sender.api.save({ n: 2 }, { retry: true }))
-  sender.send(100)
+  document = 100
+  sender.send(document)
   await until(() => site.runs[0]?.length === 4)
   // A paused socket would deliver its unread data when it closes.
   sender.socket.removeAllListeners('message').terminate()
@@ -136,10 +123,13 @@ test('a call with retry is not resent if the state of onOpen was restored after 
 
 test('of the edits that are queued offline, only those for the open document run', async (t) => {
   let document = 100
-  const { sender } = await startWith(t, (sender) => sender.send(document))
+  const { sender } = await startWith(t, (sender) => sender.send(document), {
+    scope: () => document
+  })
   whenOffline(sender, () => {
+    sender.send(2)
     document = 101
-    sender.send(2, document, 3)
+    sender.send(document, 3)
   })
   sender.send(1)
   await until(() => sender.ends.length > 0)
@@ -151,7 +141,9 @@ test('of the edits that are queued offline, only those for the open document run
 
 test('a queued message and a call with retry get an error that names scope', async (t) => {
   const errors: ClientError[] = []
-  const { site, sender } = await startWith(t, (sender, index) => sender.send(100 + index), {
+  let document = 99
+  const { site, sender } = await startWith(t, (sender) => sender.send(++document), {
+    scope: () => document,
     onDrop: (_job, error) => errors.push(error)
   })
   whenOffline(sender, () => sender.send(3))
@@ -167,7 +159,9 @@ test('a queued message and a call with retry get an error that names scope', asy
 test('without onDrop, the warning names scope', async (t) => {
   const warnings: string[] = []
   replace(t, console, 'warn', (text: string) => warnings.push(text))
-  const { sender } = await startWith(t, (sender, index) => sender.send(100 + index), {
+  let document = 99
+  const { sender } = await startWith(t, (sender) => sender.send(++document), {
+    scope: () => document,
     onDrop: undefined as never
   })
   sender.send(1, 2)
@@ -177,9 +171,7 @@ test('without onDrop, the warning names scope', async (t) => {
 })
 
 test('with an unchanged scope, all is sent, whatever onOpen sends', async (t) => {
-  const { sender } = await startWith(t, (sender, index) => sender.send(100 + index), {
-    scope: () => 'ann'
-  })
+  const { sender } = await startWith(t, (sender, index) => sender.send(100 + index))
   whenOffline(sender, () => sender.send(4, 101))
   sender.send(1, 2)
 
@@ -219,7 +211,7 @@ test('a close in onOpen sends nothing into another scope', async (t) => {
 test('what waits behind an invalid message of onOpen is reported', async (t) => {
   const { sender } = await startWith(t, (sender, index) => {
     sender.send(index === 0 ? 100 : { n: 101, text: INVALID })
-  }, { scope: () => 'ann', giveUp: { attempts: 3 } })
+  }, { giveUp: { attempts: 3 } })
   sender.send(1, 2)
 
   await t.rejects(sender.api.save({ n: 3 }, { retry: true }), {

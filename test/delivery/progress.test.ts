@@ -36,7 +36,9 @@ test('failing messages do not grow the backoff while others are handled', async 
 })
 
 test('they do grow it while only the messages of onOpen are handled', async (t) => {
-  const { sender, attempts } = await start(t, EVEN_JOBS_FAIL, { onOpen: () => sender.send(101) })
+  const { sender, attempts } = await start(t, EVEN_JOBS_FAIL, {
+    onOpen: () => sender.send(101), scope: () => 'same'
+  })
   sender.send(2, 4, 6, 7)
   await sender.finish()
 
@@ -90,7 +92,7 @@ test('it gives up on slow connections that never reach its backlog', async (t) =
     crash()
   }
   const { sender, attempts, untilClosed } = await start(t, { script: { 100: failSlowly } }, {
-    onOpen: () => sender.send(100)
+    onOpen: () => sender.send(100), scope: () => 'same'
   })
   sender.send(1)
   await untilClosed()

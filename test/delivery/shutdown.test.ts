@@ -19,7 +19,7 @@ async function passHalfTime (clock: FrozenClock): Promise<void> {
 async function deployWithBacklog (t: Teardown, hasOnOpen: boolean, spec: SiteSpec = {}) {
   const save = gate()
   const site = await Site.start(t, { ...spec, script: { 1: () => save.opened } })
-  const sender: Sender = new Sender(t, site, hasOnOpen ? { onOpen: () => sender.send(LOGIN) } : {})
+  const sender = hasOnOpen ? logInOnOpen(t, site) : new Sender(t, site)
   const untilReceived = (jobs: number): Promise<void> =>
     site.untilReceived(jobs + Number(hasOnOpen))
   await sender.untilOpen()
@@ -30,6 +30,22 @@ async function deployWithBacklog (t: Teardown, hasOnOpen: boolean, spec: SiteSpe
   sender.send(3)
   await untilReceived(3)
   return { site, sender, save }
+}
+
+function logInOnOpen (t: Teardown, site: Site): Sender {
+  const sender: Sender = new Sender(t, site, {
+    onOpen: () => sender.send(LOGIN), scope: () => LOGIN
+  })
+  return sender
+}
+
+/** Each connection has another user, so nothing can be resent. */
+function logInAsAnother (t: Teardown, site: Site): Sender {
+  let logins = 0
+  const sender: Sender = new Sender(t, site, {
+    onOpen: () => sender.send(LOGIN + logins++), scope: () => logins
+  })
+  return sender
 }
 
 test('a shutdown finishes the queue, and hands back what arrives later', async (t) => {
@@ -69,8 +85,7 @@ test('with onOpen, it makes the client pause after half of the time', async (t, 
 
 test('with onOpen, it handles a message that was sent before the client knew', async (t) => {
   const site = await Site.start(t, {})
-  let logins = 0
-  const sender: Sender = new Sender(t, site, { onOpen: () => sender.send(LOGIN + logins++) })
+  const sender = logInAsAnother(t, site)
   await site.untilReceived(1)
   sender.socket.pause()
   await site.deploy()
@@ -87,8 +102,7 @@ test('with onOpen, it handles a message that was sent before the client knew', a
 test('with onOpen, it handles an upload that is ahead of the confirmation', async (t, clock) => {
   const save = gate()
   const site = await Site.start(t, { script: { 1: () => save.opened } })
-  let logins = 0
-  const sender: Sender = new Sender(t, site, { onOpen: () => sender.send(LOGIN + logins++) })
+  const sender = logInAsAnother(t, site)
   await site.untilReceived(1)
   sender.send(...range(1, 40).map((n) => ({ n, text: 'x'.repeat(50_000) })))
   await until(() => site.runs[0]!.length === 2)
@@ -106,7 +120,7 @@ test('with onOpen, it handles an upload that is ahead of the confirmation', asyn
 
 test('it waits half of the time for a client that does not confirm the pause', async (t, clock) => {
   const site = await Site.start(t, {})
-  const sender: Sender = new Sender(t, site, { onOpen: () => sender.send(LOGIN) })
+  const sender = logInOnOpen(t, site)
   await site.untilReceived(1)
   sender.socket.pause()
   await site.deploy()

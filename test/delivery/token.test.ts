@@ -82,13 +82,11 @@ void t.test('the URL is constant, and each connection gets a new token', async (
   for (const token of tokens) t.match(token, /^websock-handover=\d{6,}r$/)
 })
 
-for (const option of ['onOpen', 'scope']) {
-  void t.test(`with ${option}, the client does not promise to resend`, async (t) => {
-    const { sender } = await start(t, {}, { [option]: () => undefined })
+void t.test('with scope, the client does not promise to resend', async (t) => {
+  const { sender } = await start(t, {}, { scope: () => undefined })
 
-    t.equal(queryOf(sender.socket), '?websock-handover=f')
-  })
-}
+  t.equal(queryOf(sender.socket), '?websock-handover=f')
+})
 
 void t.test('a relayed text cannot forge a receipt, even with an earlier token', async (t) => {
   const received: unknown[] = []

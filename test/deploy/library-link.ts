@@ -5,7 +5,7 @@ import type { Link } from './traffic.ts'
 
 const SYNC_TIMEOUT_MS = 120_000
 
-export interface LibraryLinkOptions extends ClientOptions<Contract, 'event', 'ref'> {
+export type LibraryLinkOptions = ClientOptions<Contract, 'event', 'ref'> & {
   /** The `timeoutMs` of each call. */
   readonly callTimeoutMs?: number
 }

@@ -91,7 +91,7 @@ void t.test('the reference has an entry for each export', async (t) => {
 
 void t.test('the reference has an entry for each option of the client', async (t) => {
   const options = [
-    ...membersOf('client/types.ts', 'LinkOptions', 'ClientOptions', 'RequestOptions'),
+    ...membersOf('client/types.ts', 'LinkOptions', 'AllOptions', 'RequestOptions'),
     ...membersOf('client/calls/api-types.ts', 'CallOptions', 'StreamOptions', 'JoinRoomOptions')
   ]
   const entries = entriesOf(CLIENT_API).map((entry) => entry.split('.')[0])

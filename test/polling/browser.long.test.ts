@@ -17,9 +17,8 @@ const script = buildSync({
       import { connect } from './index.ts'
       import { PollingWebSocket } from './polling/index.ts'
       window.start = () => new Promise((resolve) => {
-        window.client = connect('ws://' + location.host + '/ws', {
-          WebSocket: PollingWebSocket, onOpen: resolve
-        })
+        window.client = connect('ws://' + location.host + '/ws', { WebSocket: PollingWebSocket })
+        window.client.subscribe(({ status }) => { if (status === 'open') resolve() })
       }).then(() => {})`
   },
   bundle: true,

@@ -57,9 +57,11 @@ for (let seed = FUZZ_SEED; seed < FUZZ_SEED + RUNS; seed++) {
     const { client } = timers.watch(() => dial(t, url('/'), PollingWebSocket, {
       handover: false,
       ping: pick(random, [false, true, { intervalMs: 2000, timeoutMs: 1000 }]),
-      onOpen: () => connections.push({ sent: [], echoed: [] }),
       onMessage: ({ number }: { number: number }) => connections.at(-1)!.echoed.push(number)
     }))
+    client.subscribe(({ status }) => {
+      if (status === 'open') connections.push({ sent: [], echoed: [] })
+    })
     const isOpen = (): boolean => client.getSnapshot().status === 'open'
     let nextNumber = 0
     const send = (): void => {

@@ -71,6 +71,23 @@ connect('ws://x', { queue: { policy: 'drop' } })
 // @ts-expect-error -- no such option
 connect('ws://x', { retries: 3 })
 
+// `onOpen` needs `scope`, also in options that are passed on.
+type ByHandOptions = ClientOptions<ByHand, 'event', 'ref'>
+const connectWith = (options: ByHandOptions): unknown =>
+  connect<ByHand>('ws://x', { maxWaitMs: 5, ...options })
+connect('ws://x', { onOpen () {}, scope: () => 'chat' })
+connectWith({ scope: () => 1 })
+// @ts-expect-error -- no `scope`
+connect('ws://x', { onOpen () {} })
+// @ts-expect-error -- no `scope`
+connectWith({ onOpen () {}, WebSocket: withPolling() })
+// @ts-expect-error -- `scope` is a function
+connect('ws://x', { onOpen () {}, scope: 'chat' })
+export const withPart = (options: Omit<ByHandOptions, 'auth' | 'onOpen'>): unknown =>
+  connectWith(options)
+export const withScope = (options: Partial<ByHandOptions>): unknown =>
+  connectWith({ ...options, scope: () => 'chat' })
+
 // Without a contract messages are unknown.
 connect('ws://x').on('said', (message) => expectType<unknown>()(message))
 

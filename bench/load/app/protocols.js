@@ -12,7 +12,7 @@ const OUR_KINDS = { tokens: { kind: 'stream', window: WINDOW }, watch: { kind: '
 /** The refs of this library's client have 15 digits. */
 const ourRef = (id) => `${1e14 + id}`
 /** Its queries and mutations are numbered. */
-const ourSequence = (id) => ({ sequence: `${ourRef(0)}:${String(id).padStart(9, '0')}` })
+const ourSequence = (id) => ({ sequence: `${ourRef(0)}:${id}` })
 const TRPC_METHODS = { tokens: 'subscription', watch: 'subscription', announce: 'mutation' }
 
 /**

@@ -81,7 +81,9 @@ for (const [version, tanstack] of TANSTACK_VERSIONS) {
   })
 
   void t.test(`${version}: repeats a first load that onOpen has sent`, async (t) => {
-    const page: Page = await setUp(t, tanstack, { onOpen: () => { page.showRow(0) } })
+    const page: Page = await setUp(t, tanstack, {
+      onOpen: () => { page.showRow(0) }, scope: () => 'same'
+    })
     const finish = changeUnnoticed(page)
     page.join()
     await finish()

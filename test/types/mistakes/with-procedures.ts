@@ -1,6 +1,7 @@
 import type { TypeBoxTypeProvider } from '@fastify/type-provider-typebox'
 import Fastify from 'fastify'
 import { createProcedure, defineWebsocketRoute } from 'fastify-websock'
+import { connect } from 'fastify-websock/client'
 import { Type } from 'typebox'
 
 const app = Fastify()
@@ -44,3 +45,7 @@ procedure.query({
   handler: (_input, call) => call.setState({ user: 'bob' })
 })
 /* 2:35 Property 'setState' does not exist on type 'Call<{ user: string; }, {}, DataOf<TypeBoxTypeProvider, {}>>'. */
+
+// onOpen without scope
+connect('wss://example.com', { onOpen () {} })
+/* 1:30 Property 'scope' is missing in type '{ onOpen(): void; }' but required in type 'OnOpenNeedsScope'. */
