@@ -15,10 +15,13 @@ import storedBy050 from './stored/0.5.0/clients.json'
 import { TOPICS, WEEK_MS } from './stored/0.5.0/topics.ts'
 import storedBy122 from './stored/1.2.2/clients.json'
 import storedBy200 from './stored/2.0.0/clients.json'
+import storedBy300 from './stored/3.0.0/clients.json'
 
 // Each of these folders of stored/ has the topics of stored/0.5.0/topics.ts in a SQLite file, in
 // PostgreSQL, and twice in one Redis.
-const FIXTURES = { '0.5.0': storedBy050, '1.2.2': storedBy122, '2.0.0': storedBy200 }
+const FIXTURES = {
+  '0.5.0': storedBy050, '1.2.2': storedBy122, '2.0.0': storedBy200, '3.0.0': storedBy300
+}
 const REDIS_OPTIONS = { redis: {}, sharded: { prefix: 'präfix:', sharded: true } }
 
 for (const [version, stored] of Object.entries(FIXTURES)) {

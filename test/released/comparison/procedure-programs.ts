@@ -39,8 +39,7 @@ const ACTIONS_BY_PATH = {
   concurrentJoin: JOIN_ACTIONS
 }
 const ENDINGS = { return: 16, crash: 1, reject: 1, unavailable: 1, declared: 1 }
-// Without `clearHistory`: see "A follower whose next message has expired" in the changelog.
-const ON_SERVER = { broadcast: 3, publish: 1, store: 3, revoke: 2, endJoins: 1 }
+const ON_SERVER = { broadcast: 3, publish: 1, store: 3, revoke: 2, endJoins: 1, clearHistory: 1 }
 const STEPS = { call: 12, server: 6, cancel: 4, unblock: 2, disconnect: 2, elapse: 3 }
 
 export interface Action {

@@ -66,6 +66,7 @@ export class ProcedureServer {
       case 'store': await websock.broadcast(this.#kept(topic), message); break
       case 'revoke': await websock.revoke(topic); break
       case 'endJoins': await websock.endJoins(topic); break
+      case 'clearHistory': await websock.clearHistory(this.#kept(topic)); break
     }
   }
 
