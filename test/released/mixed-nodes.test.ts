@@ -29,6 +29,11 @@ const DATED = { at: new Date(0) }
 const DIRECTIONS = loadDirections(t)
 const BROKERS = [
   { broker: 'Redis', skip: skipWithout('redis-server'), start: startRedisBroker },
+  {
+    broker: 'Redis database 1',
+    skip: skipWithout('redis-server'),
+    start: (t: Test) => startRedisBroker(t, 1)
+  },
   { broker: 'SQLite', skip: skipWithoutLocal, start: startLocalBroker },
   { broker: 'PostgreSQL', skip: skipWithout('postgres'), start: startPostgresBroker }
 ]
@@ -151,9 +156,10 @@ for (const { direction, from, to } of DIRECTIONS) {
   })
 }
 
-async function startRedisBroker (t: Test): Promise<CreateEngine> {
+async function startRedisBroker (t: Test, database = 0): Promise<CreateEngine> {
   const { port } = await startRedis(t)
-  return (library) => library.redisEngine(createClient({ url: `redis://127.0.0.1:${port}` }))
+  const url = `redis://127.0.0.1:${port}/${database}`
+  return (library) => library.redisEngine(createClient({ url }))
 }
 
 async function startLocalBroker (t: Test): Promise<CreateEngine> {

@@ -1,5 +1,6 @@
 /** The options of `redis` for the connection to one server. */
 export interface ClientOptions {
+  readonly database?: unknown
   readonly socket?: { readonly socketTimeout?: number }
 }
 
@@ -9,6 +10,7 @@ export interface DiscoveryOptions {
   readonly defaults?: ClientOptions
   readonly sentinelRootNodes?: readonly object[]
   readonly sentinelClientOptions?: ClientOptions
+  readonly nodeClientOptions?: ClientOptions
 }
 
 /**

@@ -1,13 +1,7 @@
-import { randomBytes } from 'node:crypto'
 import type { ThrottledLogger } from '../throttled-logger.ts'
 
-/** A node name, a dot and a counter, as the functions below generate them. */
+/** A node name, a dot and a counter, as `createIdGenerator` joins them. */
 const GENERATED_ADDRESS = /^[\w-]{12}\.[0-9a-z]+$/
-
-/** Connection addresses must be unique across processes, so they start with this random name. */
-export function createNodeName (): string {
-  return randomBytes(9).toString('base64url')
-}
 
 /** Returns a function that generates connection ids. An id is also the connection's address. */
 export function createIdGenerator (node: string): () => string {
