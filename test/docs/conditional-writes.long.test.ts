@@ -41,14 +41,14 @@ void t.test('the SQL of the manual', { skip: skipWithout('postgres') }, async (t
   await t.test('the outbox gets no message for a deleted order', async (t) => {
     const page = 'example/recipes/transactional-outbox.md'
     await db.query(findCodeBlock(page, 'CREATE TABLE outbox'))
-    await db.query("CREATE TABLE orders AS SELECT 42 AS id, 'new' AS status")
+    await db.query("CREATE TABLE orders AS SELECT 42 AS id, 7 AS customer_id, 'new' AS status")
     const pay = findCodeBlock(page, 'UPDATE orders')
 
     await db.query(pay)
     await db.query('DELETE FROM orders')
     await db.query(pay)
-    t.strictSame((await db.query('SELECT message FROM outbox')).rows, [
-      { message: { event: 'order', id: 42, status: 'paid' } }
+    t.strictSame((await db.query('SELECT topic, message FROM outbox')).rows, [
+      { topic: 'customer-orders 7', message: { event: 'order', id: 42, status: 'paid' } }
     ])
   })
 })

@@ -20,7 +20,6 @@ const SHARED = {
   // These have the same messages.
   'access *': ['docs/guides/authentication.md', 'docs/reference/server-api.md'],
   'inbox *': ['docs/guides/broadcasting.md', 'example/recipes/workers.md'],
-  'orders, with history': ['example/recipes/outbox.ts', 'example/recipes/postgres-orders.ts'],
   // One logout revokes both.
   'login *': ['docs/reference/server-api.md', 'example/recipes/login.md'],
   // These share only their presence.

@@ -10,8 +10,8 @@ import { until } from '../helpers/until.ts'
 
 // The recipe imports the built package, so this test does too.
 const websock = require('../..') as typeof Library.default & typeof Library
-const { orders, outboxRelay } = require('../../example/dist/recipes/outbox.js') as {
-  orders: Library.KeptTopic<object>
+const { ordersOf, outboxRelay } = require('../../example/dist/recipes/outbox.js') as {
+  ordersOf: (customerId: number) => Library.KeptTopic<object>
   outboxRelay: FastifyPluginAsync<{ db: Pool }>
 }
 
@@ -21,13 +21,15 @@ void t.test('the outbox relay drops no valid row', { skip: skipWithout('postgres
   async function setUp (t: Test) {
     const db = await createDatabase(t, postgres)
     await db.query(`CREATE TABLE outbox (
-      id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, message jsonb NOT NULL)`)
+      id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+      topic text NOT NULL DEFAULT 'customer-orders 1',
+      message jsonb NOT NULL)`)
     const { app, logs } = buildApp(t)
     await app.register(websock)
     await app.register(outboxRelay, { db })
     app.get('/orders', {
       schema: { websocket: { send: websock.typed<object>() } },
-      websocketHandler: { init: async (_request, ws) => ws.push(await ws.follow(orders)) }
+      websocketHandler: { init: async (_request, ws) => ws.push(await ws.follow(ordersOf(1))) }
     })
     const client = await connect(t, (await listen(app)).url('/orders'))
     await client.next()

@@ -15,8 +15,8 @@ import { until } from '../helpers/until.ts'
 // The recipe imports the built package, so this test does too.
 const websock = require('../..') as typeof Library.default & typeof Library
 const { redisEngine } = require('../../dist/engines/redis-engine.js') as typeof RedisEntry
-const { orders, outboxRelay } = require('../../example/dist/recipes/outbox.js') as {
-  orders: Library.KeptTopic<object>
+const { ordersOf, outboxRelay } = require('../../example/dist/recipes/outbox.js') as {
+  ordersOf: (customerId: number) => Library.KeptTopic<object>
   outboxRelay: FastifyPluginAsync<{ db: Pool }>
 }
 
@@ -29,10 +29,12 @@ void t.test('the outbox relay for Redis', { skip }, async (t) => {
   async function setUp (t: Test) {
     const db = await createDatabase(t, postgres)
     await db.query(`CREATE TABLE outbox (
-      id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, message jsonb NOT NULL)`)
+      id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+      topic text NOT NULL DEFAULT 'customer-orders 1',
+      message jsonb NOT NULL)`)
     const proxy = await startProxy(t, (await startRedis(t)).port)
     const nodes = [await startNode(t, db, proxy.port), await startNode(t, db, proxy.port)] as const
-    const client = await connect(t, nodes[0].url('/orders'))
+    const client = await connect(t, nodes[0].url('/orders/1'))
     await client.next()
     const insert = (first: number, last = first) => db.query(`INSERT INTO outbox (message)
       SELECT jsonb_build_object('id', id) FROM generate_series($1::int, $2) AS id`, [first, last])
@@ -74,13 +76,29 @@ void t.test('the outbox relay for Redis', { skip }, async (t) => {
     t.strictSame(await receiveIds(client, 3), [1, 2, 3])
   })
 
-  await t.test('logs and drops an invalid row, and delivers the next', async (t) => {
-    const { db, client, insert, logged } = await setUp(t)
-    await db.query("INSERT INTO outbox (message) VALUES ('[]')")
+  await t.test('delivers each row only to the followers of its topic', async (t) => {
+    const { db, nodes, client, insert } = await setUp(t)
+    const other = await connect(t, nodes[1].url('/orders/2'))
+    await other.next()
     await insert(1)
-    t.strictSame(await receiveIds(client, 1), [1])
-    t.ok(logged(/dropping an invalid outbox row/))
+    await db.query('INSERT INTO outbox (topic, message) VALUES ($1, $2)', [
+      ordersOf(2).name, { id: 2 }
+    ])
+    await insert(3)
+    t.strictSame(await receiveIds(client, 2), [1, 3])
+    t.strictSame(await receiveIds(other, 1), [2])
   })
+
+  for (const [part, row] of [['message', [ordersOf(1).name, '[]']], ['topic', ['', '{}']]]) {
+    await t.test(`logs and drops a row with an invalid ${part}, and goes on`, async (t) => {
+      const { db, client, insert, logged } = await setUp(t)
+      await db.query('INSERT INTO outbox (topic, message) VALUES ($1, $2)', row as string[])
+      await insert(1)
+      t.strictSame(await receiveIds(client, 1), [1])
+      await until(async () => (await db.query('TABLE outbox')).rowCount === 0)
+      t.ok(logged(/dropping an invalid outbox row/))
+    })
+  }
 })
 
 async function startNode (t: Test, db: Pool, redisPort: number) {
@@ -88,9 +106,14 @@ async function startNode (t: Test, db: Pool, redisPort: number) {
   const engine = redisEngine(createClient({ url: `redis://127.0.0.1:${redisPort}` }))
   await app.register(websock, { engine })
   await app.register(outboxRelay, { db })
-  app.get('/orders', {
-    schema: { websocket: { send: websock.typed<object>() } },
-    websocketHandler: { init: async (_request, ws) => ws.push(await ws.follow(orders)) }
+  app.get('/orders/:customer', {
+    schema: {
+      params: websock.typed<{ customer: string }>(),
+      websocket: { send: websock.typed<object>() }
+    },
+    websocketHandler: {
+      init: async ({ params }, ws) => ws.push(await ws.follow(ordersOf(Number(params.customer))))
+    }
   })
   const server = await listen(app)
   await app.websock.engineReady()
