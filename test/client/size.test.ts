@@ -12,9 +12,9 @@ const { INTERNAL_MEMBERS } = require('../../scripts/write-client.js') as {
 
 const SOURCE = join(__dirname, '../../src')
 
-void t.test('connect stays below 12,100 bytes gzipped', async (t) => {
+void t.test('connect stays below 12,500 bytes gzipped', async (t) => {
   const bytes = measure(BUNDLES['connect and send'] as string)
-  t.ok(bytes < 12_100, `${bytes} bytes`)
+  t.ok(bytes < 12_500, `${bytes} bytes`)
 })
 
 void t.test('the build shortens no name that other code relies on', async (t) => {

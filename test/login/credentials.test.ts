@@ -87,6 +87,55 @@ void t.test('refreshes a stale token, also after getToken has failed', async (t)
   t.strictSame([refreshes, handled, reports], [[false, true, true], [['ann', 1]], []])
 })
 
+void t.test('undefined from getToken fails only that attempt', async (t) => {
+  const { handled, open, sign } = await startLogin(t)
+  let calls = 0
+  const { ends } = open(ann(() => ++calls === 1 ? undefined : sign('ann')))
+  await until(() => handled.length > 0)
+  t.strictSame(ends, ['1006 failed'])
+})
+
+void t.test('a failure of the verifier forces no refresh', async (t) => {
+  const refreshes: boolean[] = []
+  const { handled, open, sign } = await startLogin(t, verifying(() => {
+    if (refreshes.length < 3) throw new Error('the database is unavailable')
+    return claimsOf('ann')
+  }))
+  open(ann(({ refresh }) => {
+    refreshes.push(refresh)
+    return sign('ann')
+  }))
+  await until(() => handled.length > 0)
+  t.strictSame(refreshes, [false, false, false])
+})
+
+void t.test('only what a browser sends automatically needs a named user', async (t) => {
+  const { app } = await startLogin(t, {
+    // As a schema of the headers does, after the cookie has been parsed.
+    prepare: (app) => app.addHook('preHandler', async ({ headers }) => { delete headers.cookie }),
+    handler: {
+      async init (_args, ws) {
+        await ws.authenticate(() => claimsOf('ann'))
+        return ws.stop('normal', [4000, 'admitted'])
+      }
+    }
+  })
+  const requests: Array<[object, number]> = [
+    [{ 'x-api-key': 'secret' }, 4000],
+    [{ authorization: 'ApiKey secret' }, 4000],
+    [{ authorization: 'Bearer secret', cookie: 'balancer=1' }, 4000],
+    [{ cookie: 'session=1' }, 4401],
+    [{ cookie: 'session=1', authorization: 'ApiKey of-a-gateway' }, 4401],
+    [{ authorization: 'Basic YTpi' }, 4401],
+    [{ authorization: 'negotiate YTpi' }, 4401]
+  ]
+  for (const [credentials, code] of requests) {
+    const headers = { host: 'example.com', origin: 'http://example.com', ...credentials }
+    const client = await connectTest(app, '/', { headers })
+    t.equal((await client.closed).code, code, JSON.stringify(credentials))
+  }
+})
+
 void t.test('getToken can be a method of auth', async (t) => {
   const { handled, open, sign } = await startLogin(t)
   class Session {

@@ -1,4 +1,4 @@
-import t from 'tap'
+import t, { type Test } from 'tap'
 import { PollingWebSocket } from '../../src/client/polling/index.ts'
 import { createProcedure, defineWebsocketRoute } from '../../src/index.ts'
 import { drive } from '../../src/testing/index.ts'
@@ -6,6 +6,8 @@ import { apiOf, errorOf, untilClosed } from '../example/helpers.ts'
 import { connect } from '../helpers/client.ts'
 import { gate, until } from '../helpers/until.ts'
 import { ANOTHER_USER, claimsOf, skipSeconds, startLogin } from './helpers.ts'
+
+type Sign = (user: string) => string
 
 const EXPIRED = { code: 3000, reason: 'login expired' }
 const procedure = createProcedure()
@@ -26,9 +28,11 @@ for (const [name, options] of Object.entries({
       handler: { procedures: { write } }, websocketOptions: { longPolling: true }
     })
     const refreshes: boolean[] = []
+    let token = sign('ann')
     function getToken ({ refresh }: { refresh: boolean }): string {
+      if (refresh) token = sign('ann')
       refreshes.push(refresh)
-      return sign('ann')
+      return token
     }
     const { client, ends, reports } = open({ ...options, auth: { user: 'ann', getToken } })
     // The calls must outlast the skipped time.
@@ -40,7 +44,7 @@ for (const [name, options] of Object.entries({
     stored.open()
     t.strictSame(await results, [1, 2, 3])
     await until(() => handled.length === 2)
-    t.strictSame([ends, refreshes], [['3000 login expired'], [false, true]])
+    t.strictSame([ends, refreshes], [['3000 login expired'], [false, false, true]])
     t.strictSame([handled, reports, logs], [[['ann', 1], ['ann', 2]], [], []])
   })
 }
@@ -87,6 +91,66 @@ void t.test('an old tab does not write as the next user', async (t) => {
   skipSeconds(t, 3601)
   client.send({ value: 2 })
   t.strictSame([await untilClosed(client), handled], [ANOTHER_USER, [['ann', 1]]])
+})
+
+/** Connects with a token, lets that expire, and sends a second message. */
+async function expireWith (
+  t: Test, next: (refresh: boolean, first: string, sign: Sign) => unknown
+) {
+  const { handled, open, sign } = await startLogin(t)
+  const first = sign('ann', 60)
+  const refreshes: boolean[] = []
+  function getToken ({ refresh }: { refresh: boolean }): unknown {
+    if (handled.length === 0) return first
+    refreshes.push(refresh)
+    return next(refresh, first, sign)
+  }
+  const { client, ends } = open({ auth: { user: 'ann', getToken }, firstWaitMs: 1, maxWaitMs: 1 })
+  await until(() => handled.length === 1)
+  skipSeconds(t, 61)
+  client.send({ value: 2 })
+  await until(() => handled.length === 2 || client.getSnapshot().status === 'closed')
+  return { isBack: handled.length === 2, refreshes, ends }
+}
+
+void t.test('an expiry forces no refresh if the cache has a newer token', async (t) => {
+  const { isBack, refreshes } = await expireWith(t, (_refresh, _first, sign) => sign('ann'))
+  t.strictSame([isBack, refreshes], [true, [false]])
+})
+
+for (const [name, readCache] of Object.entries({
+  'returns null': (): null => null,
+  'returns undefined': (): undefined => undefined,
+  throws () { throw new Error('expired') }
+})) {
+  void t.test(`an expiry forces one refresh if the cache ${name}`, async (t) => {
+    const { isBack, refreshes } =
+      await expireWith(t, (refresh, _first, sign) => refresh ? sign('ann') : readCache())
+    t.strictSame([isBack, refreshes], [true, [false, true]])
+  })
+}
+
+void t.test('a cache that lags behind the expiry logs nobody out', async (t) => {
+  let calls = 0
+  const { isBack, ends } =
+    await expireWith(t, (_refresh, first, sign) => ++calls > 3 ? sign('ann') : first)
+  t.equal(isBack, true)
+  t.strictSame(ends, ['3000 login expired', '4401 login rejected', '4401 login rejected'])
+})
+
+void t.test('a token that nothing replaces ends the client 5 s after its expiry', async (t) => {
+  let calls = 0
+  const { isBack, ends } = await expireWith(t, (_refresh, first) => {
+    if (++calls === 3) skipSeconds(t, 5)
+    return first
+  })
+  t.equal(isBack, false)
+  t.strictSame(ends, ['3000 login expired', '4401 login rejected', '4401 login rejected'])
+})
+
+void t.test('another token that is rejected after a refresh ends the client', async (t) => {
+  const { isBack, ends } = await expireWith(t, (refresh, first) => refresh ? 'garbled' : first)
+  t.strictSame([isBack, ends], [false, ['3000 login expired', '4401 login rejected']])
 })
 
 /** A token is a user and a number of seconds. */
