@@ -1,8 +1,10 @@
 // Needs its own process: it subscribes to Fastify's tracing channel.
-// However an upgrade ends, it ends for a wrapper of the handler, a tracer and the onResponse hooks.
+// However an upgrade ends, it ends for a wrapper of the handler, a tracer and the hooks.
 import { tracingChannel } from 'node:diagnostics_channel'
+import fastifyWebsocket from '@fastify/websocket'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Test } from 'tap'
+import websock from '../../src/index.ts'
 import { connectRaw, handshake, openRaw } from '../helpers/raw.ts'
 import { LONG } from '../helpers/scale.ts'
 import { buildApp, listen, startServer, type App } from '../helpers/server.ts'
@@ -86,12 +88,17 @@ async function assertEveryEnding (t: Test, clock: FrozenClock, setup: Setup, spa
   let slowStep = gate()
   const step = () => ++steps === slowAt ? slowStep.opened : turns()
   let responses = 0
+  let settlements = 0
   let inUse = (): number => 0
   const { app, port, logs } = await startServer(t, (app) => {
     app.get('/other', { websocketHandler: {} })
     inUse = declareRoute(app, setup, step, {
       websocketOptions: { checkOrigin: () => setup.rejection !== 'the origin check' },
       websocketHandler: {},
+      async onRequest (_request: unknown, reply: FastifyReply) {
+        const count = (): void => { settlements++ }
+        reply.then(count, count)
+      },
       async onResponse () { responses++ }
     })
   }, { websock: { ...TIMEOUTS, maxConnections: setup.rejection === 'maxConnections' ? 1 : 100 } })
@@ -101,8 +108,10 @@ async function assertEveryEnding (t: Test, clock: FrozenClock, setup: Setup, spa
     await until(() => responses > 0 && inUse() === 0 && spans.size === 0, title)
     await turns()
     const repeats = logs.splice(0).filter(({ msg }) => /already sent/.test(msg))
-    t.strictSame({ responses, repeats }, { responses: 1, repeats: [] }, title)
-    responses = steps = 0
+    t.strictSame(
+      { responses, settlements, repeats }, { responses: 1, settlements: 1, repeats: [] }, title
+    )
+    responses = settlements = steps = 0
   }
 
   // This client never closes its socket, and no time passes.
@@ -325,6 +334,70 @@ test('a hook that awaits its response continues if the client leaves', async (t)
   await turns()
   t.strictSame(events, ['sending', 'sent'])
 })
+
+for (const hook of ['onRequest', 'preHandler', 'onSend']) {
+  for (const hasTracer of [false, true]) {
+    const title = `a callback that ${hook} gives to reply.then runs after init and onResponse`
+    test(`${title}${hasTracer ? ', under a tracer' : ''}`, async (t) => {
+      const spans = hasTracer ? trace(t) : new Set()
+      const loaded = gate()
+      const events: string[] = []
+      let inUse = (): number => NaN
+      const { port, logs } = await startServer(t, (app) => {
+        inUse = lendToHandlers(app)
+        app.get('/', {
+          async [hook] (_request: unknown, reply: FastifyReply) {
+            reply.then(() => events.push('fulfilled'), () => events.push('rejected'))
+          },
+          async onResponse () { events.push('onResponse') },
+          websocketHandler: {
+            async init () {
+              await loaded.opened
+              events.push('init')
+            }
+          }
+        })
+      })
+      const client = await openRaw(t, port)
+      await turns()
+      t.strictSame([events, inUse(), spans.size], [[], 0, 0], 'wrappers and spans end at the 101')
+      loaded.open()
+      await turns()
+      t.strictSame({ events, logs }, { events: ['init', 'onResponse', 'fulfilled'], logs: [] })
+      client.socket.destroy()
+    })
+  }
+}
+
+test('a reply settles after init without an onResponse hook or a logger', async (t) => {
+  let isSettled = false
+  const { port } = await startServer(t, (app) => {
+    app.get('/', {
+      async onRequest (_request, reply) { reply.then(() => { isSettled = true }, t.error) },
+      websocketHandler: {}
+    })
+  }, { fastify: { logger: false } })
+  const client = await openRaw(t, port)
+  await t.resolves(until(() => isSettled))
+  client.socket.destroy()
+})
+
+for (const [name, plugin] of Object.entries({ fastifyWebsocket, websock })) {
+  test(`the reply of an unported route settles when its socket closes (${name})`, async (t) => {
+    let isSettled = false
+    const { app } = buildApp(t)
+    await app.register(plugin as typeof websock)
+    app.get('/', {
+      websocket: true,
+      async onRequest (_request, reply) { reply.then(() => { isSettled = true }, t.error) }
+    }, () => {})
+    const client = await openRaw(t, (await listen(app)).port)
+    await turns()
+    t.equal(isSettled, false)
+    client.socket.destroy()
+    await t.resolves(until(() => isSettled))
+  })
+}
 
 test('handlerTimeout does not fire after the 101 under a tracer', async (t, clock) => {
   trace(t)

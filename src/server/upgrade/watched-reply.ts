@@ -1,7 +1,8 @@
+import type { Duplex } from 'node:stream'
 import type { FastifyReply } from 'fastify'
 import type { CleanupTimeout } from '../event-loop.ts'
 import { writeLog } from '../log.ts'
-import { makeEndable } from './awaited-reply.ts'
+import { makeSettleable, markSent, type Settler } from './awaited-reply.ts'
 
 /** How an upgrade has ended without the 101. */
 export interface Abandonment {
@@ -16,10 +17,14 @@ export interface Abandonment {
  *
  * Fastify ends a request when Node has sent its response. That happens neither for the 101, which
  * is written to the socket directly, nor for a response that comes after the upgrade has ended.
+ *
+ * The handler ends with `release`, at the 101. The request ends with `finish`, after `init`: the
+ * onResponse hooks run, and then the reply settles.
  */
 export class WatchedReply {
   readonly #reply: FastifyReply
-  readonly #end: () => void
+  readonly #settler: Settler
+  #onRelease: (() => void) | undefined
   #hasBegun = false
   #hasPassedHooks = false
   #hasReturnedNothing = false
@@ -31,7 +36,7 @@ export class WatchedReply {
   /** Wraps `reply.send`, through which redirects and thrown errors pass too. */
   constructor (reply: FastifyReply, onError: (error: Error) => void) {
     this.#reply = reply
-    this.#end = makeEndable(reply)
+    this.#settler = makeSettleable(reply)
     const { send } = reply
     reply.send = (...args) => {
       this.#hasBegun = true
@@ -54,26 +59,46 @@ export class WatchedReply {
     return this.#isReleased ? undefined : result
   }
 
-  /** Stops Fastify from sending anything more, and lets whatever awaits the reply continue. */
+  /**
+   * Sends the response that may become the 101, and returns the result of the handler. A wrapper
+   * that awaits it must not wait for `init`, which may need the pooled client that it holds.
+   */
+  sendFromHandler (): unknown {
+    // A plugin may have replaced `send` with an async function, whose error fails the upgrade.
+    const result = this.#reply.send()
+    if (this.#isReleased) return result
+    return Promise.race([result, new Promise<void>((resolve) => { this.#onRelease = resolve })])
+  }
+
+  /** Stops Fastify from sending anything more, and lets whatever awaits the handler continue. */
   release (): void {
     if (this.#isReleased) return
     this.#isReleased = true
     this.#timeout?.stop()
-    this.#end()
+    markSent(this.#reply)
+    this.#onRelease?.()
   }
 
-  /** Notes that Node has sent the response, so that Fastify ends the request itself. */
+  /** Notes that the response has emitted 'finish', so that Fastify ends the request itself. */
   markFinished (): void {
     this.#hasFinished = true
-    // Fastify's `reply.then` would wait until the client closes its socket.
     this.release()
+    // Fastify's `reply.then` would wait until the client closes its socket.
+    this.#settler.settle?.()
+  }
+
+  /** For a `websocket: true` route, whose reply settles as with @fastify/websocket alone. */
+  settleAtClose (socket: Duplex): void {
+    const { settle } = this.#settler
+    if (settle !== undefined) socket.once('close', settle)
   }
 
   /** Ends the request, once: Fastify logs its completion, and runs the onResponse hooks. */
   finish (): void {
     if (this.#hasFinished) return
     this.#hasFinished = true
-    // One listener is that of `Upgrade`. Fastify adds its own only if it has something to do.
+    // One listener is that of `Upgrade`. Fastify adds its own only if it has something to do, or if
+    // something awaits the reply.
     if (this.#reply.raw.listenerCount('finish') > 1) process.nextTick(emitFinish, this.#reply)
   }
 
