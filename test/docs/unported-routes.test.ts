@@ -41,6 +41,18 @@ for (const [name, register] of Object.entries({ original, withDefaults })) {
     client.socket.resume()
     t.strictSame([(await client.closed).code, client.received.length], [1000, 1])
   })
+
+  test(`a shutdown lets a client read for 29 s (${name})`, async (t, clock) => {
+    const { app, url, sockets } = await start(t, register)
+    const client = await connect(t, url('/'))
+    client.socket.pause()
+    sockets[0]!.send(Buffer.alloc(24 * MIB))
+    void app.close()
+    await clock.advance(29_000)
+    client.socket.resume()
+    await client.closed
+    t.equal(client.received.length, 1)
+  })
 }
 
 test('the old limits are those of @fastify/websocket', async (t) => {
@@ -49,17 +61,17 @@ test('the old limits are those of @fastify/websocket', async (t) => {
   t.strictSame(await limitsOf(withOldLimits), await limitsOf(original))
 })
 
-test('a kicked client is heard, and app.close() destroys it after 5 s', async (t, clock) => {
+test('a kicked client is heard for 30 s, also during app.close()', async (t, clock) => {
   const { app, url, sockets, sizes } = await start(t, withOldLimits)
   const client = await connect(t, url('/'))
   client.socket.pause()
   sockets[0]!.close(1008)
+  void app.close()
   await clock.advance(20_000)
   client.send(Buffer.alloc(2 * MIB))
   await until(() => sizes.length === 1)
   t.strictSame(sizes, [2 * MIB])
-  void app.close()
-  await clock.advance(5_000)
+  await clock.advance(10_000)
   await until(() => sockets[0]!.readyState === sockets[0]!.CLOSED)
 })
 

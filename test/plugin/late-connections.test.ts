@@ -29,7 +29,7 @@ async function startLongDrain (t: Test, clock: FrozenClock, fastify: object) {
   let isClosed = false
   void server.app.close().then(() => { isClosed = true })
   await Promise.all([reached.opened, client.closed])
-  await clock.advance(9500)
+  await clock.advance(10_000)
   async function endDrain (): Promise<void> {
     released.open()
     await clock.runUntil(() => !server.app.server.listening)

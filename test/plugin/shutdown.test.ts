@@ -3,6 +3,7 @@ import { connect } from '../helpers/client.ts'
 import { startEndings } from '../helpers/endings.ts'
 import { openRaw, text, wire } from '../helpers/raw.ts'
 import { startServer } from '../helpers/server.ts'
+import { gate } from '../helpers/until.ts'
 
 void t.test('app.close() closes all connections with the shutdown code', async (t) => {
   for (const shutdownCode of [undefined, 1001, 1000, 1013, 4000]) {
@@ -35,6 +36,33 @@ void t.test('a drain may take longer than the pluginTimeout of Fastify', async (
   for (const client of clients) t.strictSame(await client.closed, { code: 1012, reason: '' })
   t.strictSame(order, ['terminate', 'terminate', 'terminate', 'onClose'])
   t.strictSame(server.logs, [])
+})
+
+void t.test('a drain may block the process for longer than pluginTimeout', async (t) => {
+  const pluginTimeout = 1500
+  const block = (ms: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
+  const hooksEnded = gate()
+  const order: string[] = []
+  const server = await startServer(t, (app) => {
+    app.addHook('preClose', async () => hooksEnded.open())
+    app.addHook('onClose', async () => { order.push('onClose') })
+    app.get('/', {
+      websocketOptions: { shutdownMessages: 'drop' },
+      websocketHandler: {
+        async terminate () {
+          block(pluginTimeout)
+          await hooksEnded.opened
+          order.push('terminate')
+        }
+      }
+    })
+  }, { fastify: { pluginTimeout } })
+  await connect(t, server.url('/'))
+  // Node runs overdue timers of one length together, so this one would let Fastify's go first.
+  setTimeout(() => {}, pluginTimeout)
+  block(pluginTimeout / 5)
+  await server.app.close()
+  t.strictSame(order, ['terminate', 'onClose'])
 })
 
 void t.test('paused clients and clients that never read cannot block app.close()', async (t) => {

@@ -7,8 +7,10 @@ import t from 'tap'
 import websock, { createCaller, createProcedure, type Engine } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { connect } from '../helpers/client.ts'
+import { connectRaw } from '../helpers/raw.ts'
 import { buildApp, type ServerOptions, type Teardown } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
+import { exactTest, test } from './frozen-clock.ts'
 import { LOG, startViewNode } from './live-views.ts'
 
 const save = createProcedure().mutation({
@@ -26,6 +28,8 @@ interface NodeOptions extends ServerOptions {
   readonly listensItself?: boolean
   /** Closes the broker's client in a preClose hook. */
   readonly closesClient?: boolean
+  /** The broker confirms a publication once the result has resolved. */
+  readonly confirm?: () => Promise<void> | undefined
 }
 
 /** Starts a node whose `/save` waits for `release` in a hook that precedes the plugin. */
@@ -35,6 +39,9 @@ async function start (t: Teardown, options: NodeOptions = {}) {
   const events: string[] = []
   const engine: Engine = {
     ...inner,
+    async publish (...args) {
+      await Promise.all([inner.publish(...args), options.confirm?.()])
+    },
     async stop () {
       await turns()
       await inner.stop()
@@ -56,6 +63,10 @@ async function start (t: Teardown, options: NodeOptions = {}) {
   app.get('/detach', ({ socket }, reply) => {
     reply.hijack().raw.detachSocket(socket)
     socket.end('HTTP/1.1 200 OK\r\n\r\ndone')
+  })
+  app.get('/unported', { websocket: true }, (socket) => {
+    socket.on('message', () => app.websock.broadcast('board', { n: 1 }))
+    socket.on('close', () => app.websock.broadcast('board', { n: 2 }))
   })
   app.get('/slow-drain', {
     websocketHandler: { handleIn () {}, handleDrain: () => drainEnded.opened }
@@ -212,4 +223,93 @@ void t.test('a response that was detached from its socket delays nothing', async
   void app.close()
   await reach('onClose')
   t.strictSame(events.slice(-2), ['engine stopped', 'onClose'])
+})
+
+const SERVING = { fastify: { return503OnClosing: false } }
+
+for (const [when, options] of Object.entries({ 'after app.listen()': {}, ...STARTS })) {
+  void t.test(`a request that is served after the hooks can broadcast, ${when}`, async (t) => {
+    const { app, port, network, events, release } = await start(t, { ...options, ...SERVING })
+    const other = await startViewNode(t, network.createEngine())
+    const { client: viewer } = await other.open('watch', 'board')
+    const [client] = await Promise.all([connectRaw(t, port), once(app.server, 'connection')])
+    client.write('GET /save HTTP/1.1\r\nHost: a\r\n')
+    await turns()
+    const closed = app.close()
+    await until(() => !app.server.listening)
+    release()
+    await client.write('\r\n').until(({ status }) => status > 0)
+    t.equal(client.status, 200)
+    t.match(await viewer.nextJson(), { $message: { n: 1 } })
+    await closed
+    t.strictSame(events, ['preClose', 'request', 'engine stopped', 'onClose'])
+  })
+}
+
+test('the engine runs for as long as the server serves requests', async (t, clock) => {
+  const { app, port, events, release } = await start(t, SERVING)
+  const [client] = await Promise.all([connectRaw(t, port), once(app.server, 'connection')])
+  client.write('GET /save HTTP/1.1\r\nHost: a\r\n')
+  await turns()
+  const closed = app.close()
+  await clock.advance(45_000)
+  release()
+  await client.write('\r\n').until(({ status }) => status > 0)
+  await closed
+  t.strictSame(events, ['preClose', 'request', 'engine stopped', 'onClose'])
+})
+
+void t.test('the engine stops if a serving app never closes its server', async (t) => {
+  const { app, events } = await start(t, {
+    listensItself: true,
+    fastify: { ...SERVING.fastify, serverFactory: (handler) => createServer(handler) }
+  })
+  await app.close()
+  t.strictSame(events, ['engine stopped', 'preClose', 'onClose'])
+  app.server.close()
+})
+
+exactTest('later hooks wait for earlier publications, but not for later ones', async (t) => {
+  const [earlier, later] = [gate(), gate()]
+  let confirmed: Promise<void> | undefined
+  const { app, events } = await start(t, { ...SERVING, confirm: () => confirmed })
+  await turns()
+  confirmed = earlier.opened
+  app.websock.broadcast('board', { n: 1 })
+  confirmed = undefined
+  const closed = app.close()
+  await turns()
+  confirmed = later.opened
+  app.websock.broadcast('board', { n: 2 })
+  await turns()
+  t.strictSame(events, [])
+  earlier.open()
+  await turns()
+  t.strictSame(events, ['preClose'])
+  later.open()
+  await closed
+  t.strictSame(events, ['preClose', 'engine stopped', 'onClose'])
+})
+
+void t.test('a `websocket: true` route can broadcast until its socket has closed', async (t) => {
+  const { app, port, network, events } = await start(t)
+  const other = await startViewNode(t, network.createEngine())
+  const { client: viewer } = await other.open('watch', 'board')
+  const client = await connect(t, `ws://127.0.0.1:${port}/unported`)
+  client.socket.pause()
+  const closed = app.close()
+  await until(() => !app.server.listening)
+  client.send('last')
+  client.socket.resume()
+  await closed
+  t.strictSame(events, ['preClose', 'engine stopped', 'onClose'])
+  t.match(await viewer.nextJson(), { $message: { n: 1 } })
+  t.match(await viewer.nextJson(), { $message: { n: 2 } })
+})
+
+void t.test('a client of injectWS does not delay the engine', async (t) => {
+  const { app, events } = await start(t)
+  await app.injectWS('/unported')
+  await app.close()
+  t.strictSame(events, ['engine stopped', 'preClose', 'onClose'])
 })

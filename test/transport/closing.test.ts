@@ -146,24 +146,48 @@ for (const [options, ms] of [[{}, 30_000], [{ closeTimeoutMs: 7_000 }, 7_000]] a
   })
 }
 
-test('a shutdown waits only closeTimeoutMs for an unported route', async (t, clock) => {
-  const { app, socket } = await startUnported(t, {})
-  void app.close()
-  await clock.advance(4_999)
-  t.equal(socket.destroyed, false)
-  await clock.advance(1)
-  t.equal(socket.destroyed, true)
-})
+const UNPORTED_SHUTDOWNS = [
+  { websock: {}, ms: 30_000 },
+  { websock: { closeTimeoutMs: 7_000 }, ms: 7_000 },
+  { websock: { closeTimeoutMs: 7_000 }, closeTimeout: 40_000, ms: 40_000 }
+]
+
+for (const { ms, websock, ...wsOptions } of UNPORTED_SHUTDOWNS) {
+  const title = `a shutdown waits ${ms} ms for an unported route`
+  // ws starts no timer for a client that has half-closed its socket.
+  for (const isHalfClosed of [false, true]) {
+    test(`${title}${isHalfClosed ? ', after a FIN' : ''}`, async (t, clock) => {
+      let socket!: Socket
+      const { app, port } = await startServer(t, (app) => {
+        Object.assign(app.websocketServer.options, wsOptions)
+        app.get('/', { websocket: true }, (websocket, request) => {
+          socket = request.raw.socket
+          websocket.on('message', () => websocket.send(Buffer.alloc(32 << 20)))
+        })
+      }, { websock })
+      const client = await openRaw(t, port)
+      client.socket.pause()
+      client.write(text('export'))
+      if (isHalfClosed) client.socket.end()
+      await until(() => socket.writableLength > 0 && socket.readableEnded === isHalfClosed)
+      void app.close()
+      await clock.advance(ms - 1)
+      t.equal(socket.destroyed, false)
+      await clock.advance(1)
+      t.equal(socket.destroyed, true)
+    })
+  }
+}
 
 /** Connects a client that does not answer the close frame of a `websocket: true` route. */
 async function startUnported (t: Test, websock: { closeTimeoutMs?: number }) {
   let socket!: Socket
-  const { app, port } = await startServer(t, (app) => {
+  const { port } = await startServer(t, (app) => {
     app.get('/', { websocket: true }, (websocket, request) => {
       socket = request.raw.socket
       websocket.close(1000)
     })
   }, { websock })
   await wireUntilClose(await openRaw(t, port))
-  return { app, socket }
+  return { socket }
 }

@@ -3,6 +3,13 @@ import { KEPT } from './envelope.ts'
 
 type Waiter = (isAccepted: boolean) => void
 
+/** Waits for the publications up to the number `last`, which may settle in any order. */
+interface Flush {
+  readonly last: number
+  unsettled: number
+  readonly resolve: () => void
+}
+
 /**
  * Tells the few callers that ask whether the broker has accepted a publication.
  *
@@ -12,6 +19,8 @@ type Waiter = (isAccepted: boolean) => void
 export class Receipts {
   #added = 0
   #taken = 0
+  #settled = 0
+  readonly #flushes = new Set<Flush>()
   /** By the number of a publication. */
   readonly #waiters = new Map<number, Waiter[]>()
   /** The number of the newest unsettled publication of each kept topic. */
@@ -27,6 +36,8 @@ export class Receipts {
   take (): number { return ++this.#taken }
 
   settle (number: number, topic: string, isAccepted: boolean): void {
+    this.#settled++
+    if (this.#flushes.size > 0) this.#advanceFlushes(number)
     if (this.#newestKept.size > 0 && this.#newestKept.get(topic) === number) {
       this.#newestKept.delete(topic)
     }
@@ -42,6 +53,24 @@ export class Receipts {
   confirmKept (topic: string): Promise<boolean> | undefined {
     const number = this.#newestKept.get(topic)
     return number === undefined ? undefined : this.#waitFor(number)
+  }
+
+  /** Resolves when all publications so far have settled. Later ones do not delay it. */
+  async flush (): Promise<void> {
+    const unsettled = this.#added - this.#settled
+    if (unsettled === 0) return
+    await new Promise<void>((resolve) => {
+      this.#flushes.add({ last: this.#added, unsettled, resolve })
+    })
+  }
+
+  #advanceFlushes (number: number): void {
+    for (const flush of this.#flushes) {
+      if (number <= flush.last) flush.unsettled--
+      if (flush.unsettled > 0) continue
+      this.#flushes.delete(flush)
+      flush.resolve()
+    }
   }
 
   #waitFor (number: number): Promise<boolean> {
