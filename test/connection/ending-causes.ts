@@ -4,6 +4,7 @@ import type { WebsockOptions } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { connectManually, type ManualClient } from '../helpers/manual-link.ts'
 import { closeFrame, frame, text } from '../helpers/raw.ts'
+import { askForReceipts } from '../helpers/receipt-token.ts'
 import { startRoute, type App } from '../helpers/server.ts'
 import { gate, turns } from '../helpers/until.ts'
 import type { FrozenClock } from '../pubsub/frozen-clock.ts'
@@ -181,7 +182,8 @@ export class Scene {
     this.#logs = logs
     await this.clock.runUntil(() => app.websock.ready())
     await this.clock.advance(10)
-    this.client = await connectManually(t, app, {}, hasReceipts ? `/?${TOKEN}` : '/')
+    const path = hasReceipts ? `/?${askForReceipts(t, TOKEN)}` : '/'
+    this.client = await connectManually(t, app, {}, path)
     return this
   }
 

@@ -6,6 +6,7 @@ import type { Test } from 'tap'
 import type WebSocket from 'ws'
 import type { WebsocketOptions } from '../../src/index.ts'
 import { closeFrame, connectRaw, connectRawTls, handshake, text } from '../helpers/raw.ts'
+import { askForReceipts } from '../helpers/receipt-token.ts'
 import { HTTPS, startServer, type Teardown, type TestServer } from '../helpers/server.ts'
 import { LONG } from '../helpers/scale.ts'
 import { until } from '../helpers/until.ts'
@@ -206,7 +207,7 @@ async function connect (
   const { socket } = raw
   const deflates = stream === 'permessage-deflate'
   const hasReceipts = stream === 'TCP with receipts'
-  const target = hasReceipts ? `${path}&${TOKEN}` : path
+  const target = hasReceipts ? `${path}&${askForReceipts(t, TOKEN)}` : path
   raw.write(handshake(target, deflates ? { 'Sec-WebSocket-Extensions': stream } : {}))
   await raw.until((client) => client.frames().length === (hasReceipts ? 2 : 1))
   return {

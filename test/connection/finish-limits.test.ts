@@ -2,6 +2,7 @@
 import { Type } from 'typebox'
 import { createProcedure } from '../../src/index.ts'
 import { connect, connectAndSend } from '../helpers/client.ts'
+import { askForReceipts } from '../helpers/receipt-token.ts'
 import { startServer, startUntyped } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 import { test } from '../pubsub/frozen-clock.ts'
@@ -21,7 +22,8 @@ test('a busy client gets the close frame after half of the time', async (t, cloc
 })
 
 test('a client that resends gets its queue back after half of the time', async (t, clock) => {
-  const route = await new Recorder().start(t, {}, { handleIn: () => pause(1000) }, `/?${TOKEN}`)
+  const path = `/?${askForReceipts(t, TOKEN)}`
+  const route = await new Recorder().start(t, {}, { handleIn: () => pause(1000) }, path)
   await route.send(...'abcd')
   void route.drain()
   await pass(clock, 4000)
@@ -34,7 +36,7 @@ test('a client that resends gets its queue back after half of the time', async (
 
 test('a client with onOpen gets all its replies', async (t, clock) => {
   const handler = { handleIn: () => pause(1000) }
-  const route = await new Recorder().start(t, {}, handler, `/?${ON_OPEN_TOKEN}`)
+  const route = await new Recorder().start(t, {}, handler, `/?${askForReceipts(t, ON_OPEN_TOKEN)}`)
   await route.send(...'abcd')
   void route.drain()
   await pass(clock, 4000)
@@ -97,7 +99,7 @@ test('a silent client costs 5 s, and no callback is blamed', async (t, clock) =>
 })
 
 test('a silent client with receipts has half of the time to pause', async (t, clock) => {
-  const route = await new Recorder().start(t, {}, {}, `/?${TOKEN}`)
+  const route = await new Recorder().start(t, {}, {}, `/?${askForReceipts(t, TOKEN)}`)
   void route.drain()
   await pass(clock, 2400)
   t.strictSame(route.events, [])
@@ -252,7 +254,7 @@ test('a task of an info gets its second, and one in the last second warns', asyn
 test('endless infos do not keep out the final receipt', async (t, clock) => {
   const route = await new Recorder().start(t, {}, {
     handleInfo (info, _state, ws) { ws.post(info) }
-  }, `/?${TOKEN}`)
+  }, `/?${askForReceipts(t, TOKEN)}`)
   route.ws.post('again')
   void route.drain()
   await turns()
@@ -264,7 +266,8 @@ test('endless infos do not keep out the final receipt', async (t, clock) => {
 })
 
 test('with onOpen, it handles what is unread behind a full mailbox', async (t, clock) => {
-  const route = await new Recorder().start(t, { maxMailboxLength: 1 }, {}, `/?${ON_OPEN_TOKEN}`)
+  const path = `/?${askForReceipts(t, ON_OPEN_TOKEN)}`
+  const route = await new Recorder().start(t, { maxMailboxLength: 1 }, {}, path)
   await route.send('slow', 'a')
   void route.drain()
   route.write('b')
@@ -304,7 +307,7 @@ for (const honoursSignal of [true, false]) {
       app.get('/', { websocketHandler: { procedures: { save } } })
     }, { websock: { maxConcurrentCalls: 1 } })
     const calls = Array.from({ length: 10 }, (_, ref) => ({ $call: 'save', ref: String(ref) }))
-    const client = await connectAndSend(t, url(`/?${TOKEN}`), ...calls)
+    const client = await connectAndSend(t, url(`/?${askForReceipts(t, TOKEN)}`), ...calls)
     await until(() => app.websock.stats().routes['/']?.messagesReceived === 10)
     const drained = app.websock.drain({ timeoutMs: 5000 })
     await pass(clock, 5000)

@@ -3,6 +3,7 @@ import t from 'tap'
 import { Type } from 'typebox'
 import { connect as connectInMemory } from '../../src/testing/index.ts'
 import { connect } from '../helpers/client.ts'
+import { askForReceipts } from '../helpers/receipt-token.ts'
 import { startServer } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 import { ON_OPEN_TOKEN, PATIENT, receipt, Recorder, TOKEN } from './shutdown-helpers.ts'
@@ -104,7 +105,7 @@ for (const [kind, token, handled] of [
   ['a client with onOpen', ON_OPEN_TOKEN, ['slow', 'queued', 'in transit']]
 ] as const) {
   void t.test(`${kind} gets its replies, and a receipt for the rest`, async (t) => {
-    const route = await new Recorder().start(t, PATIENT, {}, `/?a=1&${token}`)
+    const route = await new Recorder().start(t, PATIENT, {}, `/?a=1&${askForReceipts(t, token)}`)
     await route.send('slow', 'queued')
     const drained = route.drain()
     await turns()
@@ -129,7 +130,7 @@ for (const [kind, token, handled] of [
 
 void t.test('handles what it has set aside if the client leaves first', async (t) => {
   const working = gate()
-  const route = await new Recorder().start(t, PATIENT, {}, `/?${TOKEN}`)
+  const route = await new Recorder().start(t, PATIENT, {}, `/?${askForReceipts(t, TOKEN)}`)
   route.ws.run(() => working.opened)
   const drained = route.drain()
   await turns()
@@ -147,7 +148,7 @@ void t.test('the rate limit exempts only two requests for a receipt in a row', a
     [[TOKEN, TOKEN], ['slow', 'a', 'terminate shutdown']],
     [[TOKEN, TOKEN, TOKEN], ['slow', 'terminate error']]
   ] as Array<[string[], string[]]>) {
-    const route = await new Recorder().start(t, options, {}, `/?${TOKEN}`)
+    const route = await new Recorder().start(t, options, {}, `/?${askForReceipts(t, TOKEN)}`)
     await route.send('slow', 'a')
     const drained = route.drain()
     await route.send(...tokens)
@@ -165,7 +166,7 @@ void t.test('a compressed request and the close frame pass an empty bucket', asy
   const route = await new Recorder().start(t, { ...PATIENT, rateLimit, compress: true })
   route.client.socket.destroy()
   await route.closingEntry()
-  const client = await connect(t, route.server.url(`/?${TOKEN}`), {
+  const client = await connect(t, route.server.url(`/?${askForReceipts(t, TOKEN)}`), {
     perMessageDeflate: { threshold: 0 }
   })
   await client.next()
@@ -183,7 +184,7 @@ for (const [why, options] of Object.entries({
   'the token exceeds maxMessageBytes': { ...PATIENT, maxMessageBytes: TOKEN.length - 1 }
 })) {
   void t.test(`sends receipts even if ${why}`, async (t) => {
-    const route = await new Recorder().start(t, options, {}, `/?${TOKEN}`)
+    const route = await new Recorder().start(t, options, {}, `/?${askForReceipts(t, TOKEN)}`)
     await route.send('a')
     await route.send(TOKEN)
     const drained = route.drain()
@@ -214,7 +215,7 @@ for (const shutdownMessages of ['finish', 'drop'] as const) {
       })
     }, { fastify: { ajv: { customOptions: { removeAdditional: false } } } })
 
-    const client = await connect(t, url(`/?name=ann&${TOKEN}`))
+    const client = await connect(t, url(`/?name=ann&${askForReceipts(t, TOKEN)}`))
     t.equal(await client.next(), `${TOKEN}{"done":0}`)
     t.strictSame(await client.nextJson(), { name: 'ann' })
     client.close()

@@ -4,6 +4,7 @@ import type { Test } from 'tap'
 import type { WebsockOptions } from '../../src/index.ts'
 import { connectManually } from '../helpers/manual-link.ts'
 import { closeFrame, text, wire } from '../helpers/raw.ts'
+import { askForReceipts } from '../helpers/receipt-token.ts'
 import { startUntyped, type UntypedRoute } from '../helpers/server.ts'
 import { gate, turns } from '../helpers/until.ts'
 import { procedure } from '../procedures/server.ts'
@@ -45,9 +46,9 @@ for (const [kind, [write, reply]] of Object.entries(WRITES)) {
     t.strictSame([frames(), warnings()], [[EXPIRED], ['FST_WEBSOCK_CALLBACK_TIMEOUT']])
   })
 
-  for (const path of ['/', `/?${TOKEN}`, `/?${ON_OPEN_TOKEN}`]) {
-    test(`a drain waits for ${kind}, and sends its reply (${path})`, async (t, clock) => {
-      const { app, client, send, frames, events, warnings } = await start(t, clock, { path })
+  for (const token of [undefined, TOKEN, ON_OPEN_TOKEN]) {
+    test(`a drain waits for ${kind}, and replies (${token ?? 'plain'})`, async (t, clock) => {
+      const { app, client, send, frames, events, warnings } = await start(t, clock, { token })
       await send(write(20_000))
       const drained = app.websock.drain()
       t.equal(await clock.runUntil(() => client.closeCode !== undefined), 20_000)
@@ -118,7 +119,7 @@ test('a mutation that waits for a slot does not start after an expiry', async (t
 })
 
 test('an expiry pauses a client with receipts, and hands back its queue', async (t, clock) => {
-  const { send, expire, frames, events } = await start(t, clock, { path: `/?${TOKEN}` })
+  const { send, expire, frames, events } = await start(t, clock, { token: TOKEN })
   await send(1_000, 1)
   await expire()
   await send(1)
@@ -233,7 +234,7 @@ test('a dead client frees its slot while an expiry waits for its write', async (
 for (const exit of ['a reset', 'a FIN']) {
   test(`an expiry counts the messages that it cannot hand back after ${exit}`, async (t, clock) => {
     const { client, send, expire, events, countUnhandled } =
-      await start(t, clock, { path: `/?${TOKEN}` })
+      await start(t, clock, { token: TOKEN })
     await send(1_000, 1)
     await expire()
     await send(1)
@@ -246,14 +247,14 @@ for (const exit of ['a reset', 'a FIN']) {
 
 // ── a stall in a drain
 
-for (const path of ['/', `/?${ON_OPEN_TOKEN}`]) {
-  test(`a drain handles the messages behind a stall (${path})`, async (t, clock) => {
+for (const token of [undefined, ON_OPEN_TOKEN]) {
+  test(`a drain handles the messages behind a stall (${token ?? 'plain'})`, async (t, clock) => {
     const handler = { guard () {} }
-    const { app, client, send, events, warnings } = await start(t, clock, { path, handler })
+    const { app, client, send, events, warnings } = await start(t, clock, { token, handler })
     await send(12_000, 1, { $call: 'payBeside', ref: 1, input: 2_000 })
     const drained = app.websock.drain()
     await clock.runUntil(() => client.closeCode !== undefined)
-    const crosses = path === '/'
+    const crosses = token === undefined
     if (crosses) await send(1)
     await client.send(closeFrame(1000))
     client.socket.end()
@@ -265,7 +266,7 @@ for (const path of ['/', `/?${ON_OPEN_TOKEN}`]) {
 
 test('a drain does not wait for messages that go back to their client', async (t, clock) => {
   const { app, ws, client, send } =
-    await start(t, clock, { path: `/?${TOKEN}`, handler: { handleInfo: hang } })
+    await start(t, clock, { token: TOKEN, handler: { handleInfo: hang } })
   ws.post('poll')
   await turns()
   await send(1)
@@ -307,14 +308,15 @@ test('a guard admits nothing that arrives after the abort of a drain', async (t,
 })
 
 interface Spec {
-  readonly path?: string
+  /** The token of a client that asks for receipts. */
+  readonly token?: string | undefined
   readonly options?: WebsockOptions
   readonly handler?: UntypedRoute['websocketHandler']
 }
 
 /** Connects a client. A payment or an info takes as many milliseconds as its input says. */
 async function start (t: Test, clock: FrozenClock, spec: Spec = {}) {
-  const { path = '/', options = {}, handler } = spec
+  const { token, options = {}, handler } = spec
   let ws: any
   const events: string[] = []
   const offsetMs = Date.now() - performance.now()
@@ -352,6 +354,7 @@ async function start (t: Test, clock: FrozenClock, spec: Spec = {}) {
       ...handler
     }
   }, { websock: options, level: 'info' })
+  const path = token === undefined ? '/' : `/?${askForReceipts(t, token)}`
   const client = await connectManually(t, app, {}, path)
   const send = (...messages: unknown[]) =>
     client.send(...messages.map((message) => text(JSON.stringify(message))))

@@ -3,6 +3,7 @@ import t from 'tap'
 import { createProcedure } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'
 import { frame } from '../helpers/raw.ts'
+import { askForReceipts } from '../helpers/receipt-token.ts'
 import { startServer, startUntyped } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
 import { test } from '../pubsub/frozen-clock.ts'
@@ -71,7 +72,7 @@ const CLOSES_WITH_RECEIPTS: Record<string, [(route: Recorder) => unknown, number
 
 for (const [name, [close, counted]] of Object.entries(CLOSES_WITH_RECEIPTS)) {
   void t.test(`with receipts, ${name} counts ${counted ?? 'no'} messages`, async (t) => {
-    const route = await new Recorder().start(t, PATIENT, {}, `/?${TOKEN}`)
+    const route = await new Recorder().start(t, PATIENT, {}, `/?${askForReceipts(t, TOKEN)}`)
     await route.send('slow', 'a', 'b')
     close(route)
     await route.untilCloseFrame()
@@ -90,7 +91,7 @@ for (const [outcome, options, counted] of [
 ] as const) {
   test(`a shutdown ${outcome}`, async (t, clock) => {
     const limits = { ...PATIENT, heartbeatIntervalMs: 500, heartbeatTimeoutMs: 60_000, ...options }
-    const route = await new Recorder().start(t, limits, {}, `/?${TOKEN}`)
+    const route = await new Recorder().start(t, limits, {}, `/?${askForReceipts(t, TOKEN)}`)
     await route.send('slow', 'a')
     const drained = route.server.app.websock.drain({ timeoutMs: 3000 })
     await route.send('b')

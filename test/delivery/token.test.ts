@@ -55,10 +55,10 @@ for (const [name, Socket] of Object.entries({ WebSocket, 'long polling': Polling
 }
 
 for (const [query, rest] of [
-  ['websock-handover=1r&a=1', '/?a=1'],
-  ['a=1&websock-handover=1f&b=2', '/?a=1&b=2'],
+  ['websock-handover=r&a=1', '/?a=1'],
+  ['a=1&websock-handover=f&b=2', '/?a=1&b=2'],
   ['a=1&websock-handover=123', '/?a=1&websock-handover=123'],
-  ['my-websock-handover=1r', '/?my-websock-handover=1r']
+  ['my-websock-handover=r', '/?my-websock-handover=r']
 ]) {
   void t.test(`the query ${query} reaches the route as ${rest}`, async (t) => {
     const { url } = await startServer(t, (app) => {
@@ -70,6 +70,15 @@ for (const [query, rest] of [
     t.equal(client.received.at(-1), rest)
   })
 }
+
+void t.test('a client that chooses the digits of its token gets no receipts', async (t) => {
+  const { url } = await startServer(t, (app) => {
+    app.get('/', { websocketHandler: { init: (_args, ws) => ws.push('hello') } })
+  })
+  const client = await connect(t, url('/?websock-handover=4821r'))
+
+  t.equal(await client.next(), 'hello')
+})
 
 void t.test('the URL is constant, and each connection gets a new token', async (t) => {
   const tokens: string[] = []

@@ -3,6 +3,7 @@ import t, { type Test } from 'tap'
 import { typed } from '../../src/index.ts'
 import { findCodeBlock, openClient, type AnyClient } from '../example/helpers.ts'
 import { connect } from '../helpers/client.ts'
+import { askForReceipts } from '../helpers/receipt-token.ts'
 import { startRoute, startUntyped } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
 import { runBlock, runCode } from './run-block.ts'
@@ -73,7 +74,7 @@ void t.test('the server sends the receipts that the wire protocol shows', async 
   const framesOf = (arrow: string): string[] =>
     lines.filter((line) => line.startsWith(arrow)).map((line) => line.slice(2))
   const { url } = await startRecorder(t, ({ scan }) => scan === 2)
-  const client = await connect(t, `${url}?${TOKEN}`)
+  const client = await connect(t, `${url}?${askForReceipts(t, TOKEN)}`)
   for (const frame of framesOf('→')) client.socket.send(frame)
 
   t.strictSame([await client.next(), await client.next()], framesOf('←'))
@@ -84,7 +85,7 @@ void t.test('a request gets two receipts, and a goodbye the final one', async (t
   const handler = gate()
   t.teardown(handler.open)
   const { url } = await startRoute(t, { handleIn: () => handler.opened })
-  const client = await connect(t, url(`/?${TOKEN}`))
+  const client = await connect(t, url(`/?${askForReceipts(t, TOKEN)}`))
   await client.next()
 
   client.socket.send('first')

@@ -16,7 +16,7 @@ export interface Op {
 /** `frame` is the number of a data frame of the client. */
 interface MailboxItem { kind: string, id: string, script: Script, frame?: number }
 
-/** `receipts` is `shutdownMessages: 'finish'` with a client that has sent `TOKEN` in its URL. */
+/** `receipts` is `shutdownMessages: 'finish'` with a client whose receipts have `TOKEN`. */
 export type Shutdown = 'drop' | 'finish' | 'receipts'
 export const TOKEN = 'websock-handover=1r'
 

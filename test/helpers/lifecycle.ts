@@ -2,6 +2,7 @@ import { setImmediate as turn, setTimeout as later } from 'node:timers/promises'
 import type { RouteStats } from '../../src/index.ts'
 import { INFO, LifeModel, TOKEN, type Op, type Script, type Shutdown } from './lifecycle-model.ts'
 import { closeFrame, connectRaw, frame, handshake, text, wire, type RawClient } from './raw.ts'
+import { askForReceipts } from './receipt-token.ts'
 import { startServer, type Handler, type Teardown, type TestServer } from './server.ts'
 import { until } from './until.ts'
 
@@ -42,9 +43,12 @@ class Trace {
 /** Owns the server under test, and starts a new one after a drain. */
 export class World {
   readonly traces: Trace[] = []
+  readonly receiptsParameter: string
   server: Promise<TestServer> | undefined
 
-  constructor (readonly t: Teardown) {}
+  constructor (readonly t: Teardown) {
+    this.receiptsParameter = askForReceipts(t, TOKEN)
+  }
 
   open (): Promise<TestServer> {
     // The model has no time, so no limit may expire.
@@ -117,7 +121,7 @@ export async function runPlan (world: World, plan: Plan) {
   const trace = new Trace(plan)
   const server = await world.open()
   const life = new Life(server, trace, await connectRaw(world.t, server.port))
-  const done = await life.begin(world.traces.push(trace) - 1)
+  const done = await life.begin(world.traces.push(trace) - 1, world.receiptsParameter)
   for (const op of plan.ops.slice(done)) {
     await life.act(op)
     await life.settle()
@@ -163,10 +167,11 @@ class Life {
   }
 
   /** Returns how many operations have been done. */
-  async begin (n: number): Promise<number> {
+  async begin (n: number, receiptsParameter: string): Promise<number> {
     const { init, ops: [first], eager, shutdown } = this.trace.plan
     const route = shutdown === 'drop' ? '/drop' : '/finish'
-    const head = handshake(`${route}?n=${n}${shutdown === 'receipts' ? `&${TOKEN}` : ''}`)
+    const receipts = shutdown === 'receipts' ? `&${receiptsParameter}` : ''
+    const head = handshake(`${route}?n=${n}${receipts}`)
     this.#offset = this.#unreadBytes + head.length
     this.trace.scripts.set('0', init)
     this.model.post({ kind: 'init', id: '0', script: init })

@@ -14,8 +14,8 @@ export const FAULTS = [
 export type Fault = typeof FAULTS[number]
 
 const BAD_GATEWAY: Answer = { status: 502, headers: {}, body: Buffer.alloc(0) }
-/** It is random, so `seen` leaves it out. */
-const RECEIPT_TOKEN = /[?&]websock-handover=\w+$/
+/** The client adds it to every URL, so `seen` leaves it out. */
+const RECEIPTS_PARAMETER = /[?&]websock-handover=[rf]$/
 
 /** An HTTP proxy that buffers whole responses, and sends each request to the next port. */
 export class Proxy {
@@ -55,7 +55,7 @@ export class Proxy {
 
   async #serve (incoming: IncomingMessage, body: Buffer, response: ServerResponse): Promise<void> {
     const [command = ''] = body.toString('latin1', 0, 5).split(' ')
-    this.seen.push(`${command} ${incoming.url?.replace(RECEIPT_TOKEN, '')}`)
+    this.seen.push(`${command} ${incoming.url?.replace(RECEIPTS_PARAMETER, '')}`)
     if (this.#delayed.length > 2) this.#delayed.shift()?.()
     const fault = this.chooseFault(command)
     const forward = (): Promise<Answer> => this.#forward(incoming.url, incoming.headers, body)

@@ -4,6 +4,7 @@ import type { Socket } from 'node:net'
 import type { Test } from 'tap'
 import { connectManually, startManual, type ManualClient } from '../helpers/manual-link.ts'
 import { binary, closeFrame, frame, openRaw, text, wire, wireUntilClose } from '../helpers/raw.ts'
+import { askForReceipts } from '../helpers/receipt-token.ts'
 import { startRoute, startServer } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 import { exactTest, test } from '../pubsub/frozen-clock.ts'
@@ -24,7 +25,8 @@ async function startGreeted (t: Test, compress: boolean) {
     },
     handleIn () {}
   }, { compress, maxMessageBytes: 1000 })
-  const raw = await openRaw(t, server.port, { path: `/?${TOKEN}`, compress, allowHalfOpen: true })
+  const path = `/?${askForReceipts(t, TOKEN)}`
+  const raw = await openRaw(t, server.port, { path, compress, allowHalfOpen: true })
   await raw.until(() => raw.frames().length === 2)
   return { raw, ...side }
 }
@@ -81,7 +83,8 @@ async function startGoodbye (t: Test, limit: string) {
     handleIn: ({ data }, _state, ws) =>
       data === 'save' ? saved.opened : ws.push(Buffer.alloc(200_000))
   }, {}, { websock: { [limit]: 1 } })
-  const connect = (): Promise<ManualClient> => connectManually(t, app, {}, `/?${TOKEN}`)
+  const path = `/?${askForReceipts(t, TOKEN)}`
+  const connect = (): Promise<ManualClient> => connectManually(t, app, {}, path)
   const client = await connect()
   t.teardown(saved.open)
   client.stopReading()
@@ -111,7 +114,7 @@ exactTest('a goodbye that is answered immediately still gets its unsent data', a
   const { app } = await startRoute(t, {
     handleIn: (_message, _state, ws) => ws.push(Buffer.alloc(200_000))
   })
-  const client = await connectManually(t, app, {}, `/?${TOKEN}`)
+  const client = await connectManually(t, app, {}, `/?${askForReceipts(t, TOKEN)}`)
   client.stopReading()
   await client.send(text('export'))
   await client.send(GOODBYE)

@@ -30,7 +30,6 @@ const authenticate: Case['init'] = (_query, ws) =>
 // V8 represents a substring of 13 or more characters as a view of its source.
 const CASES: Record<string, Case> = {
   receipts: { parameter: '&websock-handover=r' },
-  'receipts with the secret of the client': { parameter: '&websock-handover=281029984852459r' },
   'a key of maxConnectionsPerKey': {
     options: { maxConnectionsPerKey: { max: 1, key: ({ query }) => (query as Query).user } }
   },
