@@ -6,6 +6,7 @@ import { typed } from '../../src/index.ts'
 import { drive } from '../../src/testing/index.ts'
 import { connect } from '../helpers/client.ts'
 import { connectManually, startManual, type ManualClient } from '../helpers/manual-link.ts'
+import { collectGarbage } from '../helpers/memory.ts'
 import { closeFrame, wire } from '../helpers/raw.ts'
 import { startRoute, startUntyped, type Handler } from '../helpers/server.ts'
 import { gate, turns } from '../helpers/until.ts'
@@ -19,6 +20,7 @@ const DAY_MS = 24 * HOUR_MS
 /** Node has no public way to read a timer's length or to run it early. */
 interface Timer extends NodeJS.Timeout {
   readonly _idleTimeout: number
+  readonly _idlePrev: object
   readonly _repeat: number | null
   readonly _destroyed: boolean
   readonly _onTimeout: () => void
@@ -162,6 +164,17 @@ void t.test('a cancelled closeAt leaves no timer', async (t) => {
 void t.test('the timers of closeAt never keep the process alive', async (t) => {
   const { timers } = await startSession(t, HOUR_MS)
   t.strictSame(new Set(timers.pending.map((timer) => timer.hasRef())), new Set([false]))
+})
+
+void t.test("a cleared timer leaves no list of its delay in Node's timers", async (t) => {
+  const { client, ws, timers } = await startSession(t, HOUR_MS + 1)
+  timers.record(() => ws.postAfter('late' as never, HOUR_MS + 2))
+  const long = timers.pending.filter((timer) => timer._idleTimeout > HOUR_MS)
+  // A timer that is alone in its list has that list as its neighbour.
+  const lists = long.map((timer) => new WeakRef(timer._idlePrev))
+  await client.send(closeFrame(1000))
+  await collectGarbage()
+  t.strictSame(lists.map((list) => list.deref()), [undefined, undefined])
 })
 
 void t.test('a closeAt that is at most a minute away has one timer', async (t) => {

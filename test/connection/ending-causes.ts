@@ -29,6 +29,10 @@ export interface Cause {
   readonly needsOpen?: true
   /** It also drops the queue of a client that has left. */
   readonly dropsBacklog?: true
+  /** It ends the output to a client that has left, but keeps its queue. */
+  readonly isDeadline?: true
+  /** It applies only to a client with receipts, or only to one without. */
+  readonly hasReceipts?: boolean
   /** It happens only while a callback runs, or only while none does. */
   readonly only?: 'busy' | 'idle'
   /** `ms` is the time after which a cause that is a timeout must happen. */
@@ -42,6 +46,15 @@ const PLAN =
   { reason: 'shutdown', code: 1012, queue: 'handled', replies: true, isPlan: true } as const
 const CLOSED = { reason: 'normal', queue: 'dropped', isImmediate: true } as const
 const FAILED = { reason: 'error', queue: 'dropped' } as const
+const DEADLINE = {
+  reason: 'normal',
+  code: 3000,
+  isDeadline: true,
+  async fire ({ clock, ws }: Scene) {
+    ws.closeAt(Date.now() + 10, 3000)
+    await clock.advance(10)
+  }
+} as const
 
 /** Timeouts are checked by the heartbeat, so each can be late by one of its intervals. */
 export const STEP_MS = 2000
@@ -88,16 +101,11 @@ export const CAUSES: Readonly<Record<string, Cause>> = {
   '`ws.closeAt` with a past time': {
     ...CLOSED, code: 4004, dropsBacklog: true, fire: ({ ws }) => ws.closeAt(Date.now(), 4004)
   },
-  'The time of `ws.closeAt`': {
-    reason: 'normal',
-    code: 3000,
-    queue: 'dropped',
-    replies: true,
-    dropsBacklog: true,
-    async fire ({ clock, ws }) {
-      ws.closeAt(Date.now() + 10, 3000)
-      await clock.advance(10)
-    }
+  'The time of `ws.closeAt`, with receipts': {
+    ...DEADLINE, hasReceipts: true, queue: 'dropped', replies: true
+  },
+  'The time of `ws.closeAt`, without receipts': {
+    ...DEADLINE, hasReceipts: false, queue: 'handled'
   },
   'A failure': {
     ...FAILED,

@@ -38,6 +38,7 @@ for (const hasReceipts of [false, true]) {
 
   test(`each cause ends an idle connection of ${client}`, async (t, clock) => {
     for (const [name, cause] of causes.filter(([, { only }]) => only !== 'busy')) {
+      if (cause.hasReceipts === !hasReceipts) continue
       const scene = await start(t, clock, [cause], hasReceipts)
       await fire(scene, cause)
       await scene.finish(cause.endsInput !== true)
@@ -47,6 +48,7 @@ for (const hasReceipts of [false, true]) {
 
   test(`each cause ends a busy connection of ${client}`, async (t, clock) => {
     for (const [name, cause] of whileBusy) {
+      if (cause.hasReceipts === !hasReceipts) continue
       const scene = await startBusy(t, clock, [cause], hasReceipts)
       await fire(scene, cause)
       await check(t, scene, name, cause, cause.endsInput !== true)
@@ -58,7 +60,8 @@ for (const [firstName, first] of whileBusy) {
   test(`${firstName}, followed by each other cause`, async (t, clock) => {
     for (const [name, second] of whileBusy) {
       if (second === first || (first.endsInput === true && second.needsInput === true)) continue
-      const scene = await startBusy(t, clock, [first, second], false)
+      if (first.isDeadline === true && second.isDeadline === true) continue
+      const scene = await startBusy(t, clock, [first, second], needsReceipts(first, second))
       await fire(scene, first)
       await fire(scene, second)
       const isListening = first.endsInput !== true && second.needsInput !== true
@@ -71,12 +74,16 @@ for (const [firstName, first] of whileBusy) {
     for (const [name, second] of whileBusy) {
       // A client cannot act inside a tick of the server.
       if (second === first || second.needsInput === true) continue
-      const scene = await startBusy(t, clock, [first, second], false)
+      const scene = await startBusy(t, clock, [first, second], needsReceipts(first, second))
       first.fire(scene)
       await fire(scene, second)
       await check(t, scene, name, first, true)
     }
   })
+}
+
+function needsReceipts (...inOrder: Cause[]): boolean {
+  return inOrder.some(({ hasReceipts }) => hasReceipts)
 }
 
 /** The first cause decides, unless it is a plan. The second can only drop more. */
@@ -86,10 +93,11 @@ function combine (first: Cause, second: Cause): Cause {
     return second.isPlan === true || second.only === 'busy' ? first : second
   }
   if (first.queue === 'handled') {
-    if (second.dropsBacklog !== true) return first
-    // Only after a FIN can the client still read why its messages have failed.
+    if (second.dropsBacklog !== true && second.isDeadline !== true) return first
+    // Only after a FIN can the client still read why it gets no more replies.
     const code = first.replies === true ? second.code : first.code
-    return { ...first, code, queue: 'dropped', replies: undefined }
+    const queue = second.isDeadline === true ? 'handled' : 'dropped'
+    return { ...first, code, queue, replies: undefined }
   }
   if (first.replies !== true) return first
   // The close frame still waits for the reply. Subscriptions and infos have ended.

@@ -13,6 +13,8 @@ import { ON_OPEN_TOKEN, pause, receipt, TOKEN } from './shutdown-helpers.ts'
 
 const EXPIRED = 'close 3000 expired'
 const PAID = 'text {"$reply":1,"result":"paid"}'
+const withRef = (write: unknown, ref: number) =>
+  typeof write === 'object' ? { ...write, ref } : write
 const hang = () => new Promise<never>(() => {})
 
 /** The kinds of write, each with its frame and its reply. The input is its duration. */
@@ -23,8 +25,11 @@ const WRITES: Record<string, [(ms: number) => unknown, string]> = {
 }
 
 for (const [kind, [write, reply]] of Object.entries(WRITES)) {
+  // Without receipts, an expiry waits only for a mutation.
+  const waiting = { token: kind === 'a one-way message' ? TOKEN : undefined }
+
   test(`at an expiry, ${kind} gets its reply and nothing else`, async (t, clock) => {
-    const { app, ws, send, expire, frames, events, warnings } = await start(t, clock)
+    const { app, ws, send, expire, messages, events, warnings } = await start(t, clock, waiting)
     await send({ $call: 'search', ref: 2 }, write(20_000))
     await expire()
     t.equal(ws.signal.aborted, true)
@@ -32,30 +37,30 @@ for (const [kind, [write, reply]] of Object.entries(WRITES)) {
     app.websock.broadcast('room', 'secret')
     await send(write(1), { $call: 'search', ref: 3 })
     await clock.runUntil(() => events.includes('terminate normal'))
-    t.strictSame(frames(), [reply, EXPIRED])
+    t.strictSame(messages(), [reply, EXPIRED])
     t.strictSame(events, ['searched', 'paid', 'terminate normal'])
     t.strictSame(warnings(), [])
   })
 
   test(`an expiry waits a minute for ${kind} that hangs`, async (t, clock) => {
     const options = { heartbeatIntervalMs: 0 }
-    const { send, expire, frames, warnings } = await start(t, clock, { options })
+    const { send, expire, messages, warnings } = await start(t, clock, { ...waiting, options })
     await send(write(1_000_000))
     await expire()
-    t.equal(await clock.runUntil(() => frames().length > 0), 60_000)
-    t.strictSame([frames(), warnings()], [[EXPIRED], ['FST_WEBSOCK_CALLBACK_TIMEOUT']])
+    t.equal(await clock.runUntil(() => messages().length > 0), 60_000)
+    t.strictSame([messages(), warnings()], [[EXPIRED], ['FST_WEBSOCK_CALLBACK_TIMEOUT']])
   })
 
   for (const token of [undefined, TOKEN, ON_OPEN_TOKEN]) {
     test(`a drain waits for ${kind}, and replies (${token ?? 'plain'})`, async (t, clock) => {
-      const { app, client, send, frames, events, warnings } = await start(t, clock, { token })
+      const { app, client, send, messages, events, warnings } = await start(t, clock, { token })
       await send(write(20_000))
       const drained = app.websock.drain()
       t.equal(await clock.runUntil(() => client.closeCode !== undefined), 20_000)
       await client.send(closeFrame(1000))
       client.socket.end()
       await clock.runUntilSettled(drained)
-      t.strictSame(frames().filter((frame) => !frame.includes('handover')), [reply, 'close 1012'])
+      t.strictSame(messages(), [reply, 'close 1012'])
       t.strictSame([events, warnings()], [['paid', 'terminate shutdown'], []])
     })
   }
@@ -148,21 +153,21 @@ for (const [name, reject] of Object.entries(REJECTIONS)) {
         return ws.push('secret')
       }
     }
-    const { send, expire, frames } = await start(t, clock, { handler })
+    const { send, expire, messages } = await start(t, clock, { handler, token: TOKEN })
     await send(1)
     await expire()
     checked.open()
     await turns()
-    t.strictSame(frames(), [EXPIRED])
+    t.strictSame(messages(), [EXPIRED])
   })
 }
 
 test('a message whose guard outlasts an expiry is not handled', async (t, clock) => {
   const handler = { guard: () => pause(1_000) }
-  const { send, expire, frames, events } = await start(t, clock, { handler })
+  const { send, expire, messages, events } = await start(t, clock, { handler, token: TOKEN })
   await send(1)
   await expire()
-  t.strictSame(frames(), [EXPIRED])
+  t.strictSame(messages(), [EXPIRED])
   await clock.runUntil(() => events.length > 0)
   t.strictSame(events, ['terminate normal'])
 })
@@ -199,14 +204,113 @@ for (const [name, refuse] of Object.entries(REFUSALS)) {
   })
 }
 
-test('a client that has left starts no waiting mutation after an expiry', async (t, clock) => {
+test('the waiting mutations of a client that has left outlast an expiry', async (t, clock) => {
   const options = { maxConcurrentCalls: 1 }
   const { ws, client, send, events, countUnhandled } = await start(t, clock, { options })
   ws.closeAt(Date.now() + 1_500, 3000, 'expired')
   await send(...[1, 2, 3, 4].map((ref) => ({ $call: 'payBeside', ref, input: 1_000 })))
   client.reset()
   await clock.runUntil(() => events.includes('terminate remote'))
-  t.strictSame([events, await countUnhandled()], [['paid', 'paid', 'terminate remote'], 2])
+  t.strictSame(events, [...Array(4).fill('paid'), 'terminate remote'])
+  t.equal(await countUnhandled(), undefined)
+})
+
+for (const [kind, [write, reply]] of Object.entries(WRITES)) {
+  test(`after a FIN and an expiry, ${kind} is handled without a reply`, async (t, clock) => {
+    const options = { maxConcurrentCalls: 1 }
+    const { ws, client, send, frames, events } = await start(t, clock, { options })
+    ws.closeAt(Date.now() + 1_500, 3000, 'expired')
+    await send(write(1_000), ...[2, 3].map((ref) => withRef(write(1_000), ref)))
+    client.socket.end()
+    await clock.runUntil(() => events.includes('terminate remote'))
+    t.strictSame(events, ['paid', 'paid', 'paid', 'terminate remote'])
+    t.strictSame(frames(), [reply, EXPIRED])
+  })
+}
+
+test('a client that has said goodbye learns that its messages were handled', async (t, clock) => {
+  const { ws, client, send, frames, events } = await start(t, clock, { token: TOKEN })
+  ws.closeAt(Date.now() + 1_500, 3000, 'expired')
+  await send(1_000, 1_000, 1_000)
+  await client.send(text(`${TOKEN} 1000 bye`))
+  await clock.runUntil(() => events.includes('terminate remote'))
+  await turns()
+  t.strictSame(frames().slice(1), [receipt(TOKEN, { done: 3, begun: 3 }), 'close 1000 bye'])
+})
+
+for (const earlier of [[], [{ $call: 'search', ref: 2 }]]) {
+  const client = `a plain client with ${earlier.length} earlier calls`
+
+  test(`an expiry closes ${client} first, and then handles its queue`, async (t, clock) => {
+    const { send, expire, frames, events, warnings } = await start(t, clock)
+    await send(...earlier, 20_000, 1, 20_000)
+    await expire()
+    t.strictSame(frames(), [EXPIRED])
+    await send(1)
+    await clock.runUntil(() => events.includes('terminate normal'))
+    t.strictSame(events.slice(earlier.length), ['paid', 'paid', 'paid', 'terminate normal'])
+    t.strictSame([frames(), warnings()], [[EXPIRED], []])
+  })
+}
+
+test('a guard of a plain client that outlasts an expiry still decides', async (t, clock) => {
+  const handler = {
+    guard: (ms: number, _state: unknown, ws: any) =>
+      pause(1_000).then(() => ms === 1 ? undefined : ws.push('secret'))
+  }
+  const { send, expire, frames, events } = await start(t, clock, { handler })
+  await send(1, 2, 1)
+  await expire()
+  await clock.runUntil(() => events.includes('terminate normal'))
+  t.strictSame([frames(), events], [[EXPIRED], ['paid', 'paid', 'terminate normal']])
+})
+
+for (const token of [undefined, TOKEN]) {
+  test(`a late message never runs behind a late timer (${token ?? 'plain'})`, async (t, clock) => {
+    const { ws, client, send, events } = await start(t, clock, { token })
+    const time = Date.now() + 3_600_000
+    ws.closeAt(time, 3000, 'expired')
+    await send(1_000)
+    t.capture(Date, 'now', () => time)
+    await client.send(text('1'), closeFrame(1000))
+    await clock.runUntil(() => events.some((event) => event.startsWith('terminate')))
+    t.strictSame(events, ['paid', 'terminate normal'])
+  })
+}
+
+test('a queue whose turn comes between an expiry and its timer is handled', async (t, clock) => {
+  const { ws, send, frames, events } = await start(t, clock, {
+    handler: {
+      handleIn (isSlow: unknown) {
+        if (isSlow === true) return pause(1_000)
+        events.push(`aborted: ${ws.signal.aborted}`)
+        t.capture(Date, 'now', () => time)
+      }
+    }
+  })
+  const time = Date.now() + 3_600_000
+  ws.closeAt(time, 3000, 'expired')
+  await send(true, false, false)
+  await clock.runUntil(() => events.includes('terminate normal'))
+  await turns()
+  t.strictSame(events, ['aborted: false', 'aborted: false', 'terminate normal'])
+  t.strictSame(frames(), [EXPIRED])
+})
+
+test('joins and streams end with 503 while an expiry waits for a write', async (t, clock) => {
+  const { send, expire, frames } = await start(t, clock)
+  await send(
+    { $call: 'room', kind: 'join', ref: 2 },
+    { $call: 'feed', kind: 'stream', ref: 3 },
+    { $call: 'payBeside', ref: 1, input: 20_000 }
+  )
+  const before = frames().length
+  await expire()
+  const ends = frames().slice(before).map((frame) => JSON.parse(frame.slice('text '.length)))
+  const error = { statusCode: 503 }
+  t.hasStrict(ends, [{ $ended: 2, error }, { $reply: 3, error }])
+  await clock.runUntil(() => frames().includes(EXPIRED))
+  t.strictSame(frames().slice(before + 2), [PAID, EXPIRED])
 })
 
 test('a client that has sent a FIN receives nothing after an expiry', async (t, clock) => {
@@ -225,7 +329,7 @@ test('a client that has sent a FIN receives nothing after an expiry', async (t, 
 test('a dead client frees its slot while an expiry waits for its write', async (t, clock) => {
   const options = { maxConnectionsPerKey: 1 }
   const { app, client, send, expire } = await start(t, clock, { options })
-  await send(50_000)
+  await send({ $call: 'pay', ref: 1, input: 50_000 })
   await expire()
   await connectManually(t, app)
   t.ok(await clock.runUntil(() => client.isDestroyed) <= 7_000)
@@ -343,6 +447,12 @@ async function start (t: Test, clock: FrozenClock, spec: Spec = {}) {
         watch: procedure.mutation({
           async handler (_input, { signal }) { await once(new EventTarget(), 'never', { signal }) }
         }),
+        room: procedure.join({ message: input, handler: (_input, call) => call.subscribe('room') }),
+        feed: procedure.stream({
+          async * handler (_input, { signal }) {
+            yield await once(new EventTarget(), 'never', { signal })
+          }
+        }),
         search: procedure.query({
           async handler () {
             await pause(1_000)
@@ -364,11 +474,12 @@ async function start (t: Test, clock: FrozenClock, spec: Spec = {}) {
   }
   // The heartbeat's pings are left out.
   const frames = () => wire(client).filter((frame) => !frame.startsWith('ping'))
+  const messages = () => frames().filter((frame) => !frame.includes('handover'))
   const warnings = () =>
     logs.filter(({ level }) => level >= 40).map(({ err, msg }) => err?.code ?? msg)
   async function countUnhandled (): Promise<unknown> {
     await turns()
     return logs.find(({ msg }) => msg === 'websocket closed')?.['messagesUnhandled']
   }
-  return { app, ws, client, send, expire, frames, events, warnings, countUnhandled }
+  return { app, ws, client, send, expire, frames, messages, events, warnings, countUnhandled }
 }

@@ -324,19 +324,18 @@ void t.test('closeAt closes the connection at the latest time that was set', asy
   t.match(server.ends, [{ reason: { type: 'normal' } }])
 })
 
-void t.test('queued messages are not handled after the closeAt deadline', async (t) => {
-  for (const wait of [
-    (until: number) => { while (Date.now() < until); },
-    (until: number) => later(until - Date.now() + 1)
-  ]) {
-    const server = await startEndings(t, {
-      handleIn: (_text, ws) => { ws.closeAt(Date.now() + 5); return wait(Date.now() + 5) }
-    })
-    const client = await connect(t, server.url('/'))
-    for (let n = 0; n < 10; n++) client.send(`${n}`)
-    t.equal((await client.closed).code, 1000)
-    t.strictSame(server.calls, ['init', 'in 0'])
-  }
+void t.test('closeAt holds between the frames of one read', async (t) => {
+  const server = await startEndings(t, {
+    handleIn (_text, ws) {
+      const time = Date.now() + 5
+      ws.closeAt(time)
+      while (Date.now() < time);
+    }
+  })
+  const client = await connect(t, server.url('/'))
+  for (let n = 0; n < 10; n++) client.send(`${n}`)
+  t.equal((await client.closed).code, 1000)
+  t.strictSame(server.calls, ['init', 'in 0'])
 })
 
 void t.test('closeAt accepts a distant time, a past time, or a cancellation', async (t) => {

@@ -117,9 +117,10 @@ void t.test('counts a message whose guard was running when the server closed', a
 
 test('counts the message that finds closeAt overdue', async (t) => {
   const route = await new Recorder().start(t, {})
-  await route.send('slow', 'a', 'b')
+  await route.send('slow', 'in time')
   route.ws.closeAt(Date.now() + 60_000)
   t.intercept(Date, 'now', { value: () => Number.MAX_SAFE_INTEGER })
+  await route.send('late', 'later')
   route.release()
   await route.untilCloseFrame()
   await route.sendClose()

@@ -218,7 +218,7 @@ void t.test('a middleware that closes call.ws accepts the call of a caller', asy
   t.strictSame(saved, [1])
 })
 
-void t.test('a waiting concurrent mutation does not start after closeAt', async (t) => {
+void t.test('closeAt spares the waiting mutation of a client that has left', async (t) => {
   const slow = gate()
   const expiresAt = Date.now() + 3_600_000
   const steps: string[] = []
@@ -243,7 +243,7 @@ void t.test('a waiting concurrent mutation does not start after closeAt', async 
   Date.now = () => now() + 3_600_000
   slow.open()
   await untilEnded()
-  t.strictSame([steps, saved], [['in time'], [1]])
+  t.strictSame([steps, saved], [['in time', 'expired'], [1, 2]])
 })
 
 // Kicks

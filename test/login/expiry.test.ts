@@ -49,8 +49,11 @@ for (const [name, options] of Object.entries({
   })
 }
 
-for (const hasLeft of [false, true]) {
-  void t.test(`a waiting mutation does not start after the expiry: ${hasLeft}`, async (t) => {
+for (const [title, hasLeft, expectedWrites] of [
+  ['a waiting mutation of a connected caller does not start after the expiry', false, 1],
+  ['the mutations of a client that has left in time outlast the expiry', true, 3]
+] as const) {
+  void t.test(title, async (t) => {
     const stored = gate()
     let writes = 0
     const write = procedure.mutation({
@@ -77,8 +80,8 @@ for (const hasLeft of [false, true]) {
     }
     skipSeconds(t, 3601)
     stored.open()
-    await until(() => writes > 1 || isTerminated)
-    t.strictSame([writes, logs], [1, []])
+    await until(() => isTerminated)
+    t.strictSame([writes, logs], [expectedWrites, []])
   })
 }
 

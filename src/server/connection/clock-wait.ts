@@ -13,8 +13,7 @@ const REREAD_MS = 60_000
 /**
  * What ends a wait.
  *
- * - `date`: only `Date.now()`, so it is never early. No timer is longer than `REREAD_MS`, because
- *   Node keeps about 160 bytes for each distinct delay of a cancelled timer until that has passed.
+ * - `date`: only `Date.now()`, so it is never early. No timer is longer than `REREAD_MS`.
  * - `date or delay`: also the delay that it had at its start. It is then not late if the clock is
  *   set back, and a test reaches it with fake timers alone.
  */

@@ -9,6 +9,7 @@ import type { FinishingOwner } from './finishing.ts'
 export interface EndingConnection extends Pick<AsyncContext, 'enter'> {
   readonly running: string | undefined
   readonly runsWrite: boolean
+  readonly hasMutation: boolean
   readonly hasRunningTasks: boolean
   notify (message: SystemMessage): boolean
   release (): void

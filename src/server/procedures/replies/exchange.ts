@@ -16,6 +16,7 @@ export interface ExchangeOwner extends ConnectionCore {
   readonly getLog: Log
   /** That logger, or its parent until it is needed. */
   readonly existingLog: FastifyBaseLogger
+  closeIfDue (): boolean
   closeSlowPeer (bufferedBytes: number): void
   report (error: unknown, callback: string, procedure?: string): void
   reportAndFail (error: unknown, by: string): void
@@ -144,6 +145,8 @@ export class Exchange {
     if (this.#isAnswered) return
     const { telemetry, transport: { queue } } = this.#connection
     this.#isAnswered = true
+    // After a FIN the client can still read, but the timer of its deadline has ended.
+    if (this.#connection.ending) this.#connection.closeIfDue()
     const { isJoin, procedureKind } = this.header
     if (isJoin || procedureKind === 'stream') sendOrClose(this.#connection, frame)
     else queue.sendResult(frame)
