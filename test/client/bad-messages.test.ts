@@ -42,6 +42,7 @@ async function start (t: Test, asksForToken = false) {
         if (ref) return ws.push({ ref })
       },
       procedures: {
+        save: procedure.mutation({ input: Type.String(), handler: () => 'saved' }),
         room: procedure.join({ input: Type.String(), handler () {} }),
         words: procedure.stream({
           async * handler (_input, { signal }) {
@@ -71,7 +72,7 @@ for (const [cause, [text, reason, message]] of Object.entries(CAUSES)) {
       const long = 'x'.repeat(MAX_BYTES - 100)
       const others = Promise.all([say(long, retry), say('last', retry)])
 
-      await t.rejects(bad, { name: 'ClientError', code: 'lost', sent: true, message })
+      await t.rejects(bad, { name: 'ClientError', code: 'invalid', sent: true, message })
       await others
       t.strictSame(seen, { handled: ['before', long, 'last'], lost: [], connections: 2 })
     })
@@ -142,7 +143,7 @@ void t.test('an oversized request costs one reconnect when init asks for a token
   const { client, say, seen } = await start(t, true)
   client.answer('authenticate', () => ({ event: 'token', text: 'secret' }))
   const [bad, good] = [say(OVERSIZED), say('good')]
-  await t.rejects(bad, { code: 'lost', message: /1009/ })
+  await t.rejects(bad, { code: 'invalid', message: /1009/ })
   await good
   t.equal(seen.connections, 2)
 })
@@ -155,6 +156,15 @@ void t.test('an oversized answer to a question fails no request', async (t) => {
   t.strictSame(seen, { handled: ['good'], lost: [], connections: 3 })
 })
 
+void t.test('an oversized call and an oversized stream fail as invalid', async (t) => {
+  const { api, seen } = await start(t)
+  const expected = { name: 'ClientError', code: 'invalid', message: /send less/ }
+  await t.rejects(api.save(OVERSIZED, { retry: true }), expected)
+  await t.rejects(readStream(api.words, OVERSIZED).next(), expected)
+  t.equal(await api.save('small'), 'saved')
+  t.equal(seen.connections, 3)
+})
+
 void t.test('ends an oversized join, and keeps the other joins and requests', async (t) => {
   const { api, say } = await start(t)
   const events: string[] = []
@@ -165,7 +175,7 @@ void t.test('ends an oversized join, and keeps the other joins and requests', as
     })
   }
   await say('good', false)
-  t.strictSame(events, ['bad lost', 'good joined'])
+  t.strictSame(events, ['bad invalid', 'good joined'])
 })
 
 void t.test('a bad request interrupts a join and a stream, but is the one blamed', async (t) => {

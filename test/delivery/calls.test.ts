@@ -93,12 +93,12 @@ test('a concurrent call that waits for a slot counts as begun', async (t) => {
 })
 
 const CULPRITS = {
-  fails: { job: { n: 1 }, firstRuns: [1] },
-  'is invalid': { job: { n: 1, text: INVALID }, firstRuns: [] },
-  'is too big': { job: { n: 1, text: 'x'.repeat(2000) }, firstRuns: [] }
+  fails: { job: { n: 1 }, firstRuns: [1], code: 'lost' },
+  'is invalid': { job: { n: 1, text: INVALID }, firstRuns: [], code: 'invalid' },
+  'is too big': { job: { n: 1, text: 'x'.repeat(2000) }, firstRuns: [], code: 'invalid' }
 }
 
-for (const [name, { job, firstRuns }] of Object.entries(CULPRITS)) {
+for (const [name, { job, firstRuns, code }] of Object.entries(CULPRITS)) {
   test(`a request that ${name} rejects despite retry, and spares the next one`, async (t) => {
     const { site, sender } = await start(t, {
       script: { 1: crash, 2: respond }, options: { maxMessageBytes: 1000 }
@@ -106,7 +106,7 @@ for (const [name, { job, firstRuns }] of Object.entries(CULPRITS)) {
     const culprit = settle(sender.client.request(job, { retry: true }))
     const next = sender.client.request({ n: 2 }, { retry: true })
 
-    t.strictSame(await culprit, LOST)
+    t.strictSame(await culprit, { code, sent: true })
     t.equal((await next).n, 2)
     t.strictSame(site.runs, [firstRuns, [2]])
     t.strictSame(sender.lost, [], 'a request does not go to onLost')

@@ -89,6 +89,23 @@ test('a connection logs no message, header or cookie at any level', async (t) =>
   t.match(server.logs.find(({ err }) => err)?.err?.message, 'https://other.example')
 })
 
+test('a message that is too large is logged once a minute', async (t, clock) => {
+  const server = await startRoute(t, echo, { maxMessageBytes: 100 })
+  const start = 'a websocket message was too large'
+  const sendTooMuch = async (): Promise<void> => {
+    const client = await connect(t, server.url('/'))
+    client.send(SECRET.repeat(100))
+    t.equal((await client.closed).code, 1009)
+  }
+  await sendTooMuch()
+  await sendTooMuch()
+  assertLogged(t, server, start, { level: WARN, maxMessageBytes: 100, route: '/', reqId: 'req-1' })
+
+  await clock.advance(60_000)
+  await sendTooMuch()
+  t.equal(entriesOf(server, start).length, 2)
+})
+
 const LONG_KEY = 'k'.repeat(300)
 
 for (const [title, message, problem] of [

@@ -1,3 +1,4 @@
+import { ClientError } from '../client-error.ts'
 import type { CachedQuery } from './query-cache.ts'
 
 /** The 4xx values of `statusCode`, the field of a `ReplyError`, that are worth a retry. */
@@ -22,6 +23,11 @@ export function isRejected ({ state: { error } }: CachedQuery): boolean {
   // `status` may be a name such as 'NOT_FOUND', with the number in the response.
   const status = toNumber(error?.status) || toNumber(error?.response?.status)
   return isFinal(status, TEMPORARY_HTTP_STATUSES)
+}
+
+/** True if the server closes the connection for this query, as it does for a large input. */
+export function closesConnection ({ state: { error } }: CachedQuery): boolean {
+  return error instanceof ClientError && error.code === 'invalid'
 }
 
 function toNumber (value: unknown): number {

@@ -192,11 +192,13 @@ export async function settle (app: App, store: Store, screen: Screen): Promise<v
 
 /** A store, its server and a screen that has not joined. */
 export async function setUp (
-  t: Teardown, tanstack = current, options: ScreenOptions & { isKept?: boolean } = {}
+  t: Teardown,
+  tanstack = current,
+  options: ScreenOptions & { isKept?: boolean, websock?: WebsockOptions } = {}
 ) {
-  const { isKept, ...clientOptions } = options
+  const { isKept, websock, ...clientOptions } = options
   const store = new Store(isKept)
-  const { app, url } = await serveStore(t, store)
+  const { app, url } = await serveStore(t, store, websock)
   const screen = openScreen(t, tanstack, url('/'), clientOptions)
   return {
     ...screen,

@@ -1,5 +1,5 @@
 import t, { type Test } from 'tap'
-import { refetchOn, ReplyError } from '../../../src/client/index.ts'
+import { queryOf, refetchOn, ReplyError } from '../../../src/client/index.ts'
 import { until } from '../../helpers/until.ts'
 import { KEPT, PLAIN, setUp, statusError, TANSTACK_VERSIONS } from './helpers.ts'
 
@@ -164,3 +164,22 @@ void t.test('rejects invalid options, before it joins or listens', async (t) => 
   }
   t.equal(queryClient.getQueryCache().hasListeners(), false)
 })
+
+for (const isKept of [false, true]) {
+  void t.test(`does not refetch a query that is too large, with history: ${isKept}`, async (t) => {
+    const websock = { maxMessageBytes: 10_000 }
+    const page = await setUp(t, undefined, { isKept, websock })
+    await page.joined()
+    const input = { id: 0, padding: 'x'.repeat(20_000) }
+    // Each rejoin without history makes it stale while TanStack Query is still retrying it.
+    const retries = { retry: 1, retryDelay: () => 50 }
+    const { observer } = page.show({ ...queryOf(page.api.rows.get, input), ...retries })
+    await until(() => observer.getCurrentResult().isError)
+    await page.api.rows.get({ id: 1 })
+    await page.write(0)
+    await page.settle()
+
+    t.match(observer.getCurrentResult().error, { code: 'invalid' })
+    t.equal(observer.getCurrentResult().errorUpdateCount, 1)
+  })
+}

@@ -21,7 +21,7 @@ export function SaveErrorNotice ({ error }: NoticeProps) {
 
 /** Describes the error of a mutation, which can take effect although its call has failed. */
 export function describeSaveError (error: Error): string {
-  if (error instanceof ClientError && error.sent) {
+  if (error instanceof ClientError && error.sent && !isTooLarge(error)) {
     return 'The connection failed, so this may have been saved. Check before you repeat it.'
   }
   if (isServerError(error)) {
@@ -32,6 +32,9 @@ export function describeSaveError (error: Error): string {
 
 /** Describes an error for a user. The library's own messages are written for developers. */
 export function describeError (error: Error): string {
+  if (isTooLarge(error)) {
+    return 'This is too large for the server.'
+  }
   if (error instanceof ClientError) {
     return error.sent
       ? 'The connection failed before the server had finished.'
@@ -50,6 +53,10 @@ export function describeError (error: Error): string {
 export function fieldErrorsOf (error: Error | undefined): Map<string | undefined, string> {
   const issues = error instanceof ReplyError ? error.issues ?? [] : []
   return new Map(issues.map(({ path, message }) => [path.at(-1), message]))
+}
+
+function isTooLarge (error: Error): boolean {
+  return error instanceof ClientError && error.code === 'invalid'
 }
 
 function isServerError (error: Error): boolean {
