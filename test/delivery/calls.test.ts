@@ -1,7 +1,7 @@
 import { readStream, ReplyError } from '../../src/client/index.ts'
 import { gate, until } from '../helpers/until.ts'
 import { test } from '../pubsub/frozen-clock.ts'
-import { settle, start } from './sender.ts'
+import { settle, start, type Sender } from './sender.ts'
 import { confirm, crash, INVALID, type Context, type Job } from './site.ts'
 
 const LOST = { code: 'lost', sent: true }
@@ -170,4 +170,53 @@ test('the answers of client.answer and text pings do not shift the numbers', asy
   t.strictSame(await sender.finish(), {
     runs: [[1, 2], [3]], dropped: [], lost: [[2, 'failed']], ends: ['1011']
   })
+})
+
+function forbid (): never {
+  throw Object.assign(new Error('Forbidden'), { statusCode: 403 })
+}
+
+function failWithRetry ({ api }: Sender, n: number): Promise<unknown> {
+  return api.save({ n }, { retry: true }).catch((error: unknown) => error)
+}
+
+test('the error of a first attempt is not retried, whatever the reply says', async (t) => {
+  const { sender } = await start(t, { script: { 1: forbid } })
+  const { socket } = sender
+  const deliver = socket.onmessage!
+  socket.onmessage = ({ data }) => {
+    deliver({ data: String(data).replace('"statusCode"', '"retried":true,"statusCode"') } as never)
+  }
+
+  t.hasStrict(await failWithRetry(sender, 1), { statusCode: 403, retried: false })
+})
+
+test('nor is that of a call that was resent because it had not begun', async (t) => {
+  const { site, sender } = await start(t, { script: { 1: crash, 2: forbid } })
+  sender.send(1)
+
+  t.hasStrict(await failWithRetry(sender, 2), { statusCode: 403, retried: false })
+  t.strictSame(site.runs, [[1], [2]])
+})
+
+for (const handover of [true, false]) {
+  test(`an error after a lost attempt is retried, with handover: ${handover}`, async (t) => {
+    let attempts = 0
+    const loseReply = (): void => attempts++ === 0 ? sender.socket.terminate() : forbid()
+    const { site, sender } = await start(t, { script: { 1: loseReply } }, { handover })
+
+    t.hasStrict(await failWithRetry(sender, 1), { statusCode: 403, retried: true })
+    t.strictSame(site.runs, [[1], [1]])
+  })
+}
+
+test('it stays retried if another connection in between has not begun it', async (t) => {
+  let attempts = 0
+  const loseReply = (): void => attempts++ === 0 ? sender.socket.terminate() : forbid()
+  const { site, sender } = await start(t, {
+    script: { 1: loseReply }, init: (index) => index === 1 ? crash() : undefined
+  })
+
+  t.hasStrict(await failWithRetry(sender, 1), { statusCode: 403, retried: true })
+  t.strictSame(site.runs, [[1], [], [1]])
 })

@@ -169,6 +169,11 @@ void t.test('the production app', { skip: skipWithout('postgres') }, async (t) =
     t.equal(await once, 'May not be saved')
     t.equal(await retried, 'May not be saved: You are not a member of this list')
 
+    const add = (text: string) =>
+      bob.api.items.add({ listId, text }, RETRY).catch(bob.describeFailure)
+    t.equal(await add('Jam'), 'Rejected: You are not a member of this list')
+    t.equal(await add('x'.repeat(20_000)), 'Rejected: too large')
+
     bob.client.close()
     t.equal(await bob.api.items.add({ listId, text: 'x' }).catch(bob.describeFailure), 'Not saved')
   })

@@ -27,6 +27,9 @@ export function describeSaveError (error: Error): string {
   if (isServerError(error)) {
     return 'The server had a problem, but this may have been saved. Check before you repeat it.'
   }
+  if (error instanceof ReplyError && error.retried) {
+    return `An earlier attempt may have been saved. The last one failed: ${describeError(error)}`
+  }
   return describeError(error)
 }
 
