@@ -2,9 +2,9 @@
 
 export const DEFAULT_CONNECT_TIMEOUT_MS = 10_000
 export const DEFAULT_FIRST_WAIT_MS = 500
-export const DEFAULT_MAX_WAIT_MS = 30_000
+export const DEFAULT_MAX_WAIT_MS = 10_000
 /** `giveUp` for a client that has never connected, and for one that has. */
-export const DEFAULT_GIVE_UP_ATTEMPTS = 10
+export const DEFAULT_GIVE_UP_ATTEMPTS = 20
 export const DEFAULT_GIVE_UP_AFTER_MS = 3_600_000
 
 export const DEFAULT_MAX_BUFFERED_BYTES = 16_000_000

@@ -2,7 +2,7 @@
 import t from 'tap'
 import type { Failure } from '../../src/client/index.ts'
 import { connect, startScripted, until } from './helpers.ts'
-import { RECONNECT_MS, replace, simulate, Simulation } from './simulation.ts'
+import { RECONNECT_MS, replace, simulate, Simulation, type Options } from './simulation.ts'
 
 const HOUR_MS = 3_600_000
 
@@ -43,16 +43,28 @@ void t.test('draws the delay at random from the whole range', async (t) => {
 })
 
 for (const code of [1012, 1013]) {
-  void t.test(`waits ten times as long after ${code}, up to maxWaitMs`, async (t) => {
+  void t.test(`${code} raises the ceiling to ten times the first, within maxWaitMs`, async (t) => {
     const sim = await simulate(t, { firstWaitMs: 100, maxWaitMs: 3000 })
     const delays = recordDelays(sim)
-    for (let closes = 0; closes < 3; closes++) {
+    for (let closes = 0; closes < 6; closes++) {
       sim.socket.drop(code)
       await sim.clock.advance(2000)
     }
-    t.strictSame(delays, [500, 1000, 1500])
+    t.strictSame(delays, [500, 500, 500, 500, 800, 1500])
   })
 }
+
+void t.test('by default, it waits at most 10 s, and gives up after about 80 s', async (t) => {
+  const defaults = { firstWaitMs: undefined, maxWaitMs: undefined } as unknown as Options
+  const sim = new Simulation(t, defaults)
+  sim.isReachable = false
+  const delays = recordDelays(sim)
+  await sim.clock.advance(77_749)
+  t.strictSame([...new Set(delays)], [250, 500, 1000, 2000, 4000, 5000])
+  t.equal(sim.status, 'waiting')
+  await sim.clock.advance(1)
+  t.equal(sim.status, 'closed')
+})
 
 void t.test('resets the failure count after a connection of five seconds', async (t) => {
   const sim = await simulate(t)
@@ -67,7 +79,7 @@ void t.test('resets the failure count after a connection of five seconds', async
   t.strictSame(attempts, [2, 3, 2, 3])
 })
 
-void t.test('gives up after ten attempts when it has never connected', async (t) => {
+void t.test('gives up after 20 attempts when it has never connected', async (t) => {
   const server = await startScripted(t, () => {}, (socket) => {
     // Not 401, which Node retries automatically.
     socket.end('HTTP/1.1 403 Forbidden\r\n\r\n')
@@ -77,9 +89,9 @@ void t.test('gives up after ten attempts when it has never connected', async (t)
   t.strictSame(await until(client, 'closed'), {
     status: 'closed',
     code: 1006,
-    reason: 'gave up after 10 attempts: failed'
+    reason: 'gave up after 20 attempts: failed'
   })
-  t.equal(server.upgrades, 10)
+  t.equal(server.upgrades, 20)
 })
 
 void t.test('gives up after an hour when it has been connected', async (t) => {

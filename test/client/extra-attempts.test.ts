@@ -9,9 +9,9 @@ import {
 const DEFAULT_BACKOFF = { firstWaitMs: undefined, maxWaitMs: undefined } as unknown as Options
 /** With the fixed `Math.random`: the delay of an extra attempt, and the longest backoff. */
 const DELAY_MS = 500
-const BACKOFF_MS = 15_000
+const BACKOFF_MS = 5000
 /** When the first backoff of that length starts, after waits of 250 ms, 500 ms and so on. */
-const OUTAGE_MS = 15_750
+const OUTAGE_MS = 7750
 
 async function simulateOutage (t: Test, options?: Options): Promise<Simulation> {
   const sim = await simulate(t, { ...DEFAULT_BACKOFF, ...options }, acknowledge)
@@ -74,13 +74,16 @@ void t.test('extra attempts are 5 s apart, and leave the backoff and giveUp alon
   sim.client.subscribe(({ status }) => {
     if (status === 'connecting') times.push(Date.now() - startedAt)
   })
-  for (let calls = 0; calls < 149; calls++) {
-    track(sim.client.request({}))
-    await sim.clock.advance(100)
+  const callFor = async (ms: number): Promise<void> => {
+    for (let elapsedMs = 0; elapsedMs < ms; elapsedMs += 100) {
+      track(sim.client.request({}))
+      await sim.clock.advance(100)
+    }
   }
+  await callFor(BACKOFF_MS - 100)
   t.strictSame(sim.client.getSnapshot(), waiting)
-  await sim.clock.advance(100)
-  t.strictSame(times, [500, 6000, 11_500, BACKOFF_MS])
+  await callFor(2 * BACKOFF_MS)
+  t.strictSame(times, [500, BACKOFF_MS, 6000, 2 * BACKOFF_MS, 11_500])
   t.strictSame(failures, [1, 2, 3, 4, 5, 6, 7, 8])
 })
 
@@ -91,7 +94,7 @@ void t.test('resends, rejoins, one-way messages and refused calls add no attempt
   await sim.settle()
   sim.isReachable = false
   sim.socket.drop()
-  t.equal(await countAttempts(sim, OUTAGE_MS), 6)
+  t.equal(await countAttempts(sim, OUTAGE_MS), 5)
   sim.client.send({})
   const refused = track(sim.client.request({}))
   t.equal(await countAttempts(sim, BACKOFF_MS - 1), 0)
@@ -109,7 +112,7 @@ for (const [code, reason] of [[1012, ''], [1013, ''], [1008, 'rate limit']] as c
   })
 }
 
-for (const options of [{ firstWaitMs: 500 }, { maxWaitMs: 30_000 }]) {
+for (const options of [{ firstWaitMs: 500 }, { maxWaitMs: 10_000 }]) {
   void t.test(`a call adds no attempt if ${Object.keys(options)[0]} is set`, async (t) => {
     const sim = await simulateOutage(t, options)
     track(sim.client.request({}))
@@ -145,7 +148,7 @@ async function callBeforeBackoffEnds (
   let isDown = true
   const client: Client<any> = connect<any>(({ signal }) => {
     return isDown ? Promise.reject(new Error('down')) : fetchUrl(signal)
-  }, { WebSocket: Socket, giveUp: { attempts: 8 }, ...options } as never)
+  }, { WebSocket: Socket, giveUp: { attempts: 7 }, ...options } as never)
   t.teardown(() => client.close())
   await clock.advance(OUTAGE_MS + BACKOFF_MS - 2000)
   isDown = false
@@ -170,20 +173,24 @@ void t.test('an attempt that was taken over times out like the scheduled one', a
   await clock.advance(2000 + 3999)
   t.equal(client.getSnapshot().status, 'connecting')
   await clock.advance(1)
-  t.match(client.getSnapshot(), { status: 'closed', reason: 'gave up after 8 attempts: timeout' })
+  t.match(client.getSnapshot(), { status: 'closed', reason: 'gave up after 7 attempts: timeout' })
 })
 
 void t.test('an extra connection that closes immediately is no failure', async (t) => {
-  const sim = await simulateOutage(t, { giveUp: { attempts: 8 } })
+  const sim = await simulateOutage(t, { giveUp: { attempts: 7 } })
   const waiting = sim.client.getSnapshot()
   sim.isReachable = true
   track(sim.client.request({}))
   await sim.clock.advance(DELAY_MS)
   sim.socket.drop(1011)
   t.strictSame(sim.client.getSnapshot(), { ...waiting, code: 1011 })
+})
 
+void t.test('a final close of an extra connection closes the client', async (t) => {
+  const sim = await simulateOutage(t)
+  sim.isReachable = true
   track(sim.client.request({}))
-  await sim.clock.advance(5000 + DELAY_MS)
+  await sim.clock.advance(DELAY_MS)
   sim.socket.drop(4001)
   t.match(sim.client.getSnapshot(), { status: 'closed', code: 4001 })
 })
