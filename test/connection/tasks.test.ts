@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { setImmediate as nextTurn, setTimeout as later } from 'node:timers/promises'
 import t from 'tap'
 import { Type } from '@fastify/type-provider-typebox'
-import { topic } from '../../src/index.ts'
+import { topic, type WebsocketContext } from '../../src/index.ts'
 import { connect, connectAndSend, endAfter } from '../helpers/client.ts'
 import { startEndings } from '../helpers/endings.ts'
 import { openRaw, text, wire } from '../helpers/raw.ts'
@@ -62,24 +62,85 @@ void t.test('errors of a cancelled task are ignored', async (t) => {
   const server = await startRoute(t, {
     init: (_args, ws) => ws.push('ready', [
       ws.run((signal) => later(60_000, undefined, { signal }).finally(() => { ended++ })),
-      ws.run((signal) => Promise.all(Array.from({ length: 20 }, () => abortableCall(signal)))),
-      ws.run(abortableCall)
+      ws.run((signal) => Promise.all(Array.from({ length: 20 }, () => abortableCall(signal))))
     ]),
     handleIn: (_message, tasks, ws) => {
-      for (const task of tasks.slice(0, 2)) task.cancel()
+      for (const task of tasks) task.cancel()
       return ws.push('cancelled')
     }
   }, { terminateTimeoutMs: 500 })
-  const [first, second] = [await connect(t, server.url('/')), await connect(t, server.url('/'))]
-  await Promise.all([first.next(), second.next()])
+  const client = await connect(t, server.url('/'))
+  await client.next()
   for (let n = 0; n < 3; n++) {
-    t.equal(await first.ask('cancel'), 'cancelled', 'the connection stays open')
+    t.equal(await client.ask('cancel'), 'cancelled', 'the connection stays open')
     await until(() => ended === 1)
   }
-  second.socket.terminate()
-  await until(() => ended === 2)
   await server.app.close()
   t.strictSame([server.logs, warnings], [[], []], 'nothing is logged')
+})
+
+const waitForAbort = (signal: AbortSignal): Promise<void> => later(60_000, undefined, { signal })
+
+type Work = (signal: AbortSignal, ws: WebsocketContext<any, any, any>) => Promise<unknown>
+
+const failAfterAbort = (error: (signal: AbortSignal) => Error): Work => async (signal) => {
+  await once(signal, 'abort')
+  throw error(signal)
+}
+
+/** Tasks that reject after their abort, and the messages of the errors that are logged. */
+const ABORTED_TASKS: Record<string, readonly [Work, string[]]> = {
+  'a failed write': [failAfterAbort(() => new Error('deadlock')), ['deadlock']],
+  'a timeout of its own': [failAfterAbort(() => new DOMException('slow', 'AbortError')), ['slow']],
+  'an error around the abort': [
+    failAfterAbort(({ reason }) => new Error('half saved', { cause: reason })), ['half saved']
+  ],
+  "a library's own abort error": [abortableCall, ['Request was aborted.']],
+  'that error, handled as the manual advises': [
+    (signal) => abortableCall(signal).catch((error: unknown) => {
+      signal.throwIfAborted()
+      throw error
+    }), []
+  ],
+  'the abort of its signal': [waitForAbort, []],
+  'the abort of ws.signal': [(_signal, ws) => waitForAbort(ws.signal), []],
+  'an unanswered question': [(_signal, ws) => ws.ask((ref: string) => ref), []]
+}
+
+for (const [title, [work, expected]] of Object.entries(ABORTED_TASKS)) {
+  void t.test(`what a task logs after a disconnect or a shutdown: ${title}`, async (t) => {
+    for (const cause of ['disconnect', 'shutdown']) {
+      const server = await startEndings(t, {
+        init (ws) { ws.run((signal) => work(signal, ws)) }
+      }, { terminateTimeoutMs: 30_000 })
+      const client = await connect(t, server.url('/'))
+      await server.until('calls')
+      if (cause === 'disconnect') client.socket.close(1000)
+      else await server.app.close()
+      await server.until('ends')
+      const logged = server.logs.map(({ level, callback, err }) =>
+        [level, callback, err?.message.split(':')[0]])
+      t.strictSame(logged, expected.map((message) => [50, 'ws.run', message]), cause)
+    }
+  })
+}
+
+void t.test('the first abort of a task decides whether its error is logged', async (t) => {
+  const server = await startEndings(t, {
+    init (ws) {
+      const start = (message: string) => ws.run(async () => {
+        await once(ws.signal, 'abort')
+        throw new Error(message)
+      })
+      start('cancelled before the close').cancel()
+      const late = start('cancelled after the close')
+      ws.signal.addEventListener('abort', () => late.cancel())
+    }
+  }, { terminateTimeoutMs: 30_000 })
+  const client = await connect(t, server.url('/'))
+  client.socket.close(1000)
+  await server.until('ends')
+  t.strictSame(server.logs.map(({ err }) => err?.message), ['cancelled after the close'])
 })
 
 void t.test('app.close() lets short tasks finish and aborts endless ones', async (t) => {
@@ -87,8 +148,8 @@ void t.test('app.close() lets short tasks finish and aborts endless ones', async
   const server = await startRoute(t, {
     init: ({ query }, ws) => {
       const { task } = query as { task: string }
-      if (task === 'lives on') ws.run(abortableCall)
-      else if (task === 'by ws.signal') ws.run(() => abortableCall(ws.signal))
+      if (task === 'lives on') ws.run(waitForAbort)
+      else if (task === 'by ws.signal') ws.run(() => waitForAbort(ws.signal))
       else ws.run(() => opened.then(() => { ws.send('the end') }))
       return ws.push('ready')
     }
@@ -111,7 +172,7 @@ void t.test('maxTasks limits the concurrent tasks of a connection', async (t) =>
     init: (_args, ws) => ws.ok([] as Array<{ cancel: () => void }>),
     handleIn: ({ data }, tasks, ws) => {
       if (data === 'cancel') tasks.pop()?.cancel()
-      else tasks.push(ws.run(abortableCall))
+      else tasks.push(ws.run(waitForAbort))
       return ws.push(String(tasks.length))
     }
   }, { maxTasks: 3 })
@@ -130,7 +191,7 @@ void t.test('with `taskOverflow: \'wait\'` messages wait for a free task slot', 
   const started: number[] = []
   const server = await startRoute(t, {
     // It lasts as long as the connection, so nobody waits for its end.
-    init: (_args, ws) => { ws.run(abortableCall) },
+    init: (_args, ws) => { ws.run(waitForAbort) },
     handleIn: ({ data }, _state, ws) => {
       // The running callback may start more than `maxTasks`.
       for (const id of [Number(data), Number(data) + 1]) {

@@ -27,7 +27,7 @@ test('failed work is logged, and closes with 1011', async (t) => {
   t.strictSame(logs.map(({ err }) => err?.message), ['unavailable'])
 })
 
-test('in a finally, the line closes failed work with 1000, and hides its error', async (t) => {
+test('in a finally, the line closes failed work with 1000', async (t) => {
   const { client, logs } = await startTask(t, async (signal, ws) => {
     try {
       throw new Error('unavailable')
@@ -36,7 +36,7 @@ test('in a finally, the line closes failed work with 1000, and hides its error',
     }
   })
   t.equal(await closeCodeOf(client), 1000)
-  t.strictSame(logs, [])
+  t.strictSame(logs.map(({ err }) => err?.message), ['unavailable'])
 })
 
 for (const shutdownMessages of ['drop', 'finish'] as const) {

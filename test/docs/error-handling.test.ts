@@ -2,47 +2,30 @@
 import t, { type Test } from 'tap'
 import { typed } from '../../src/index.ts'
 import { pass } from '../connection/shutdown-helpers.ts'
-import { findCodeBlock } from '../example/helpers.ts'
 import { connect } from '../helpers/client.ts'
 import { startRoute, startUntyped } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
 import { test } from '../pubsub/frozen-clock.ts'
-import { runCode } from './run-block.ts'
 
-const TASK = findCodeBlock('docs/guides/error-handling.md', 'ws.run')
-const LOGGED = ['the order failed: the disk is full']
+const LOGGED = ['a websocket callback failed: the disk is full']
 
-void t.test('the task logs its failure while the client is connected', async (t) => {
-  const { client, fail, entries } = await startOrder(t, TASK)
-  fail()
-  await until(() => entries().length > 0)
+void t.test('a task that fails after a disconnect is logged', async (t) => {
+  const { app, client, signal, fail, entries } = await startOrder(t)
   client.close(1000)
-  t.equal((await client.closed).code, 1000)
+  await until(() => signal.aborted)
+  fail()
+  await app.websock.drain()
   t.strictSame(entries(), LOGGED)
 })
 
-for (const [title, task, expected] of [
-  ['the task logs its failure', TASK, LOGGED],
-  ['a task without a catch fails silently', 'ws.run(() => shop.buy())', []]
-] as const) {
-  void t.test(`${title} after a disconnect`, async (t) => {
-    const { app, client, signal, fail, entries } = await startOrder(t, task)
-    client.close(1000)
-    await until(() => signal.aborted)
-    fail()
-    await app.websock.drain()
-    t.strictSame(entries(), expected)
-  })
-
-  test(`${title} after a shutdown has aborted it`, async (t, clock) => {
-    const { app, fail, entries } = await startOrder(t, task)
-    const drained = app.websock.drain()
-    await pass(clock, 1100)
-    fail()
-    await clock.runUntilSettled(drained)
-    t.strictSame(entries(), expected)
-  })
-}
+test('a task that fails after a shutdown has aborted it is logged', async (t, clock) => {
+  const { app, fail, entries } = await startOrder(t)
+  const drained = app.websock.drain()
+  await pass(clock, 1100)
+  fail()
+  await clock.runUntilSettled(drained)
+  t.strictSame(entries(), LOGGED)
+})
 
 for (const [title, isCaught, code] of [
   ['a task that catches an unanswered question keeps the connection open', true, 1000],
@@ -68,20 +51,17 @@ for (const [title, isCaught, code] of [
   })
 }
 
-/** Sends a message whose callback starts the task. Its write is pending until `fail` is called. */
-async function startOrder (t: Test, task: string) {
+/** Sends a message whose callback starts a task. Its write is pending until `fail` is called. */
+async function startOrder (t: Test) {
   const failure = gate()
-  const shop = {
-    async buy () {
-      await failure.opened
-      throw new Error('the disk is full')
-    }
-  }
   let signal: AbortSignal | undefined
   const { app, url, logs } = await startRoute(t, {
     handleIn (_message, _state, ws) {
       signal = ws.signal
-      return runCode(task, { ws, shop })
+      ws.run(async () => {
+        await failure.opened
+        throw new Error('the disk is full')
+      })
     }
   })
   const client = await connect(t, url('/'))

@@ -27,15 +27,18 @@ export class CloseSignal {
 
   /** Whether an error only reports the abort. */
   hasCaused (error: unknown): boolean {
-    if (!this.isAbortVisible) return false
-    const { reason } = this.signal
-    // By identity, because the app's own timeout is an `AbortError` too.
-    try {
-      const { name, cause } = error as Error
-      return error === reason || (name === 'AbortError' && cause === reason)
-    } catch {
-      // Anything can be thrown, including null and objects whose getters throw.
-      return false
-    }
+    return this.isAbortVisible && isAbortOf(this.signal, error)
+  }
+}
+
+/** Whether an error only reports the abort of this signal, which must be aborted. */
+export function isAbortOf ({ reason }: AbortSignal, error: unknown): boolean {
+  // By identity, because the app's own timeout is an `AbortError` too.
+  try {
+    const { name, cause } = error as Error
+    return error === reason || (name === 'AbortError' && cause === reason)
+  } catch {
+    // Anything can be thrown, including null and objects whose getters throw.
+    return false
   }
 }
