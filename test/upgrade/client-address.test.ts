@@ -96,3 +96,12 @@ void t.test("the app's own getter of the address may depend on a hook", async (t
   })
   t.equal(await (await connect(t, url('/'))).next(), '192.0.2.9')
 })
+
+void t.test('a client is admitted although `request.ip` throws', async (t) => {
+  const trustProxy = (): boolean => { throw new Error('not an address') }
+  const { url } = await startRoute(t, {
+    init: (_args, ws) => ws.push('welcome')
+  }, {}, { fastify: { trustProxy } })
+  const client = await connect(t, url('/'), { headers: { 'x-forwarded-for': 'unknown' } })
+  t.equal(await client.next(), 'welcome')
+})
