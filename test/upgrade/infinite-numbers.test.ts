@@ -1,4 +1,5 @@
 import t, { type Test } from 'tap'
+import { defineWebsocketRoute } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'
 import { exchange, handshake } from '../helpers/raw.ts'
 import { startServer } from '../helpers/server.ts'
@@ -63,4 +64,26 @@ void t.test('a limit holds in a nested query too', async (t) => {
   })
   const { status, body } = await exchange(t, port, handshake('/?rows=1e999'))
   t.strictSame([status, JSON.parse(body).message], [400, 'querystring/page/rows must be <= 100'])
+})
+
+void t.test('a limit holds in a header, also after a hook has added one', async (t) => {
+  const { url, port } = await startServer(t, (app) => {
+    const route = defineWebsocketRoute({
+      schema: { headers: { type: 'object', properties: { 'X-Rows': rows } } },
+      websocketHandler: { init: ({ headers }, ws) => ws.push(String(headers['x-name'])) }
+    })
+    app.get('/', route)
+    app.register(async (child) => {
+      child.addHook('onRequest', async (request) => { request.headers = { 'x-user': 'ada' } })
+      child.get('/hooked', route)
+    })
+  })
+  for (const path of ['/', '/hooked']) {
+    for (const [value, limit] of [['1e999', '<= 100'], ['-Infinity', '>= 1']] as const) {
+      const { status, body } = await exchange(t, port, handshake(path, { 'x-rows': value }))
+      t.strictSame([status, JSON.parse(body).message], [400, `headers/x-rows must be ${limit}`])
+    }
+    const client = await connect(t, url(path), { headers: { 'x-rows': '5', 'x-name': '1e999' } })
+    t.equal(await client.next(), '1e999', 'another header arrives unchanged')
+  }
 })
