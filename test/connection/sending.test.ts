@@ -1,5 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import t from 'tap'
+import t, { type Test } from 'tap'
 import { Type } from '@fastify/type-provider-typebox'
 import type { WebsocketOptions, WebsocketRef as Ref, WebsocketContext } from '../../src/index.ts'
 import { connect, connectAndSend } from '../helpers/client.ts'
@@ -207,6 +207,65 @@ void t.test('unreturned results and unhandled infos warn once per route', async 
     t.equal(lines.length, path === '/right' ? 0 : 1, path)
     for (const line of lines) t.ok(line.startsWith(`40 ${path} ${mistake}`), line)
   }
+})
+
+type HandleIn = NonNullable<Handler['handleIn']>
+
+const LOST_STATES: Readonly<Record<string, HandleIn>> = {
+  forgotten (_message, _state, ws) { ws.ok('new') },
+  destructured (_message, _state, { ok }) { ok('new') },
+  'before a push' (_message, _state, ws) { ws.ok('new'); return ws.push('sent') },
+  async 'after an await' (_message, _state, ws) { await nextTurn(); ws.ok('new') },
+  'in a task' (_message, _state, ws) { ws.run(async () => ws.ok(await Promise.resolve('new'))) }
+}
+
+const KEPT_STATES: Readonly<Record<string, HandleIn>> = {
+  returned: (_message, _state, ws) => ws.ok({}),
+  'returned later': (_message, _state, ws) => nextTurn(ws.ok({})),
+  'modified in place' (_message, state, ws) { ws.ok(state) },
+  'without a state' (_message, _state, ws) { ws.ok() },
+  'replaced by another' (_message, _state, ws) { ws.ok({}); return ws.push('sent', {}) },
+  'replaced by a stop' (_message, _state, ws) { ws.ok({}); return ws.stop() }
+}
+
+/** Lets the callback handle two messages, and returns the log once the connection has ended. */
+async function logsOf (t: Test, name: 'guard' | 'handleIn', callback: HandleIn) {
+  let hasEnded = false
+  const server = await startRoute(t, {
+    init: (_args, ws) => ws.ok({}),
+    handleIn () {},
+    [name]: callback,
+    handleControl: (_frame, _state, ws) => ws.stop(),
+    terminate (_reason, _state, ws) {
+      ws.ok('last')
+      hasEnded = true
+    }
+  } as Handler)
+  const client = await connect(t, server.url('/'))
+  client.send('one')
+  client.send('two')
+  await until(() => server.app.websock.stats().routes['/']?.messagesReceived !== 0)
+  client.socket.ping()
+  await until(() => hasEnded)
+  return server.logs.map(({ level, msg }) => `${level} ${msg.split(',')[0]}`)
+}
+
+void t.test('a new state that is not returned warns once per route', async (t) => {
+  for (const name of ['guard', 'handleIn'] as const) {
+    for (const [title, callback] of Object.entries(LOST_STATES)) {
+      t.strictSame(await logsOf(t, name, callback), ['40 ws.ok(state) was called'], title)
+    }
+    for (const [title, callback] of Object.entries(KEPT_STATES)) {
+      t.strictSame(await logsOf(t, name, callback), [], title)
+    }
+  }
+})
+
+void t.test('an init that does not return its state warns', async (t) => {
+  const server = await startRoute(t, { init (_args, ws) { ws.ok('first') } })
+  await connect(t, server.url('/'))
+  await until(() => server.logs.length > 0)
+  t.match(server.logs, [{ level: 40, route: '/', msg: /^ws\.ok\(state\) was called/ }])
 })
 
 void t.test('missing methods of ws throw an error that names the alternative', async (t) => {
