@@ -1,6 +1,9 @@
-import t from 'tap'
+import t, { type Test } from 'tap'
 import { Type } from '@fastify/type-provider-typebox'
+import { type } from 'arktype'
+import * as v from 'valibot'
 import { z } from 'zod'
+import { connect as connectClient } from '../../src/client/index.ts'
 import websock, { typed } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'
 import { addUntyped, buildApp, startServer } from '../helpers/server.ts'
@@ -97,38 +100,70 @@ void t.test('a zod schema needs no `handleIn`', async (t) => {
 
 const $defs = { event: { enum: ['say', 'leave'] } }
 const properties = { event: { $ref: '#/$defs/event' } }
-const WITH_UNKNOWN_FIELDS: readonly object[] = [
-  { $ref: 'shared#' }, { allOf: [union] },
-  { type: 'object', properties, required: ['event'], $defs }
-]
+const anyObject = {
+  '~standard': { version: 1, vendor: 'own', validate: (value: unknown) => ({ value }) }
+}
 
-void t.test('a message without a callback is logged once, also with a guard', async (t) => {
-  for (const receive of WITH_UNKNOWN_FIELDS) {
+/** Schemas that accept `say` and `leave`, and that the startup does not compare with `on`. */
+const UNCOMPARED: Readonly<Record<string, object>> = {
+  $ref: { $ref: 'shared#' },
+  allOf: { allOf: [union] },
+  'a $ref in the field': { type: 'object', properties, required: ['event'], $defs },
+  zod: z.object({ event: z.enum(['say', 'leave']) }),
+  Valibot: v.object({ event: v.picklist(['say', 'leave']) }),
+  ArkType: type({ event: "'say' | 'leave'" }),
+  'another Standard Schema': anyObject,
+  typed: typed<unknown>()
+}
+
+function startWithoutLeave (t: Test, receive: object, callbacks: object = {}) {
+  return startServer(t, (app) => {
+    app.addSchema(shared)
+    addUntyped(app, {
+      '/': {
+        schema: { websocket: { receive } },
+        websocketHandler: {
+          ...callbacks,
+          on: { event: { say: (_message, _state, ws) => ws.push('said') } }
+        }
+      }
+    })
+  })
+}
+
+for (const [title, receive] of Object.entries(UNCOMPARED)) {
+  void t.test(`a message without a callback is invalid: ${title}`, async (t) => {
     for (const guarded of [{}, { guard }]) {
-      const server = await startServer(t, (app) => {
-        app.addSchema(shared)
-        addUntyped(app, {
-          '/': {
-            schema: { websocket: { receive } },
-            websocketHandler: {
-              ...guarded,
-              on: { event: { say: (_message, _state, ws) => ws.push('said') } },
-              handleControl: (_frame, _state, ws) => ws.push('pinged')
-            }
-          }
-        })
-      })
-      const client = await connect(t, server.url('/'))
+      const client = await connect(t, (await startWithoutLeave(t, receive, guarded)).url('/'))
       t.equal(await client.ask({ event: 'say', text: '' }), 'said')
-      t.strictSame(server.logs, [])
-      for (let n = 0; n < 3; n++) client.send({ event: 'leave' })
-      client.socket.ping()
-      t.equal(await client.next(), 'pinged', 'the connection stays open')
-      const msg = /^a valid message was dropped: `on` has no callback for it/
-      t.match(server.logs, [{ level: 40, route: '/', msg }])
-      t.equal(server.logs.length, 1)
+      client.send({ event: 'leave' })
+      t.strictSame(await client.closed, { code: 1008, reason: 'message does not match' })
     }
-  }
+    const server = await startWithoutLeave(t, receive, {
+      handleInvalid: ({ kind, error }: any, _state: unknown, ws: any) =>
+        ws.push(`${kind}: ${error.message}`)
+    })
+    const client = await connect(t, server.url('/'))
+    t.match(await client.ask({ event: 'leave' }), /^mismatch: .*`on` has no callback for it/)
+  })
+}
+
+void t.test('the sender of a message without a callback is notified', async (t) => {
+  const server = await startWithoutLeave(t, z.object({ event: z.string() }))
+  const lost = Promise.withResolvers<unknown>()
+  const client = connectClient<any>(server.url('/'), {
+    onLost: (message, reason) => lost.resolve([message, reason])
+  })
+  t.teardown(() => client.close())
+  client.send({ event: 'leave' })
+  t.strictSame(await lost.promise, [{ event: 'leave' }, 'invalid'])
+})
+
+void t.test('an empty handleIn ignores the messages without a callback', async (t) => {
+  const server = await startWithoutLeave(t, z.object({ event: z.string() }), { handleIn })
+  const client = await connect(t, server.url('/'))
+  client.send({ event: 'leave' })
+  t.equal(await client.ask({ event: 'say' }), 'said')
 })
 
 void t.test('`on` dispatches on numbers and booleans', async (t) => {
