@@ -39,8 +39,10 @@ void t.test('postAfter fires once, and postInterval until it is cancelled', asyn
   t.equal(received.length, 5)
 })
 
+type Timers = Pick<Parameters<Call>[0], 'postAfter' | 'postAt' | 'postInterval'>
+
 /** Each starts a timer that is due within a millisecond. */
-const TIMERS: Record<string, (ws: Parameters<Call>[0], info: string) => WebsocketTimer> = {
+const TIMERS: Record<string, (ws: Timers, info: string) => WebsocketTimer> = {
   postAfter: (ws, info) => ws.postAfter(info, 1),
   postAt: (ws, info) => ws.postAt(info, Date.now()),
   postInterval: (ws, info) => ws.postInterval(info, 1)
