@@ -75,7 +75,7 @@ export const gossip: FastifyPluginAsyncTypebox<GossipOptions> = async (app, opti
       handleInfo,
       // Keeps the game connected after a broker outage. The protocol cannot replay messages.
       handleGap () {},
-      terminate: (_reason, session) => network.leave(session)
+      terminate: (_reason, session) => session && network.leave(session)
     }
   })
 

@@ -53,6 +53,9 @@ export const processOutput: FastifyPluginAsync<ProcessOutputOptions> = async (ap
         await new Promise((resolve) => stdin.write(data, resolve))
       },
       terminate (_reason, child) {
+        if (child === undefined) {
+          return
+        }
         // No task starts if the server has closed the connection during `init`.
         child.kill('SIGKILL')
         // Its own children could keep these pipes open, and with them the server's process.

@@ -181,6 +181,7 @@ async function start (t: Teardown, stream: Case['stream']): Promise<Running> {
           },
           handleInfo: (_info, _life, ws) => ws.stop('normal'),
           terminate (reason, trace) {
+            if (trace === undefined) return
             trace.terminatedAt = performance.now()
             trace.reasons.push(reason)
           }

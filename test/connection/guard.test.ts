@@ -50,7 +50,7 @@ async function startGuarded (t: Teardown, guard: Guard, options: WebsockOptions 
       },
       handleInfo: (info, _state, ws) => { calls.push(`info ${info}`); return ws.push(info) },
       handleControl: () => { calls.push('control') },
-      terminate: ({ type }, state) => { ends.push([type, state.join(' ')]) }
+      terminate: ({ type }, state) => { ends.push([type, state!.join(' ')]) }
     }
   }), { websock: { closeTimeoutMs: 200, ...options } })
   return { ...server, calls, ends, contexts }

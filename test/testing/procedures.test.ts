@@ -98,7 +98,7 @@ function buildRoute () {
         return ws.ok({ user: 'guest' })
       },
       procedures,
-      terminate (_reason, { user }) { events.push(`terminate ${user}`) }
+      terminate (_reason, state) { events.push(`terminate ${state?.user}`) }
     }
   })
   return { route, events, slowCleanup }

@@ -24,7 +24,9 @@ app.get('/async-and-branches', {
       if (params.id === 'y') return ws.push({ event: 'm', list: [] }, { n: 1 })
       return ws.ok({ n: 1 })
     },
-    terminate (_r, s) { same<typeof s, { n: number }>(true) }
+    handleIn (_m, s) { same<typeof s, { n: number }>(true) },
+    // Only `terminate` runs after a stop without a state.
+    terminate (_r, s) { same<typeof s, { n: number } | undefined>(true) }
   }
 })
 
@@ -33,7 +35,7 @@ app.get('/widened', {
   schema,
   websocketHandler: {
     init: (_a, ws) => ws.ok({ phase: 'lobby', user: null }),
-    terminate (_r, s) { same<typeof s, { phase: string, user: null }>(true) }
+    handleIn (_m, s) { same<typeof s, { phase: string, user: null }>(true) }
   }
 })
 app.get('/explicit', {
@@ -41,7 +43,7 @@ app.get('/explicit', {
   websocketHandler: {
     init: (_a, ws) => ws.ok<Phased>({ phase: 'lobby', user: null }),
     handleIn: (_m, s, ws) => ws.ok({ ...s, phase: 'game', user: 'x' }),
-    terminate (_r, s) { same<typeof s, Phased>(true) }
+    terminate (_r, s) { same<typeof s, Phased | undefined>(true) }
   }
 })
 
@@ -64,7 +66,7 @@ app.get('/no-init', {
 app.get('/init-below', {
   schema,
   // @ts-expect-error -- the state was inferred before TypeScript reached `init`
-  websocketHandler: { terminate (_r, s) { void s.n }, init: (_a, ws) => ws.ok({ n: 1 }) }
+  websocketHandler: { terminate (_r, s) { void s?.n }, init: (_a, ws) => ws.ok({ n: 1 }) }
 })
 
 // `route` infers like `get`, and every callback and result has the state of `init`.
@@ -78,7 +80,7 @@ app.route({
     handleInvalid: ({ error, code }, s, ws) => ws.stop(error, code, undefined, { n: s.n }),
     handleInfo: async (_info, s, ws) => ws.push([], s),
     terminate (_r, s, ws) {
-      same<typeof s, { n: number }>(true)
+      same<typeof s, { n: number } | undefined>(true)
       same<typeof ws, WebsocketContext<Message, unknown, { n: number }>>(true)
     }
   }

@@ -49,7 +49,7 @@ async function start (t: Teardown, phase: typeof PHASES[number], options: Websoc
         hook(reply, rest.at(-1) as () => void),
       websocketHandler: {
         init: (_args, ws) => { events.push('init'); return ws.push('open', events) },
-        terminate: (reason, state) => { state.push(reason.type) }
+        terminate: (reason, state) => { state?.push(reason.type) }
       }
     })
     app.get('/fast', { websocketHandler: { init: (_args, ws) => ws.push('fast') } })
