@@ -172,6 +172,8 @@ void t.test('the production app', { skip: skipWithout('postgres') }, async (t) =
     const add = (text: string) =>
       bob.api.items.add({ listId, text }, RETRY).catch(bob.describeFailure)
     t.equal(await add('Jam'), 'Rejected: You are not a member of this list')
+    // The link drops the bytes that it is delaying when a socket closes, here the final receipt.
+    bob.link.delayMs = 0
     t.equal(await add('x'.repeat(20_000)), 'Rejected: too large')
 
     bob.client.close()

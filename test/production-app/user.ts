@@ -6,7 +6,7 @@ import type { Teardown } from '../helpers/server.ts'
 import type { Project } from './project.ts'
 
 export const RETRY = { retry: true }
-/** A backoff can last 30 s. */
+/** Leaves room for several backoffs of up to 10 s. */
 const TIMEOUT_MS = 90_000
 
 /** How long the first token and the later ones last, such as `'3s'`. With null, for ever. */
