@@ -6,8 +6,8 @@ import type { FastifyInstance } from 'fastify'
 const REQUESTS_TIMEOUT_MS = 10_000
 
 /**
- * Returns a function that shuts the app down, with the steps of production/src/server.ts. It waits
- * for no load balancer, and does not end the process. Call this before the app listens.
+ * Returns a function that shuts the app down. Unlike production/src/server.ts, it waits for no load
+ * balancer, and does not end the process. Call this before the app listens.
  */
 export function createShutdown (app: FastifyInstance): () => Promise<void> {
   let isShuttingDown = false

@@ -10,6 +10,8 @@ import { killAtExit, ServerProcess } from '../helpers/server-process.ts'
 import type { LogLine, Teardown } from '../helpers/server.ts'
 
 const FIXTURES = join(__dirname, '../fixtures')
+/** The fixtures load the built package with `require`. */
+const REQUIRE = "const require = process.getBuiltinModule('module').createRequire(import.meta.url)"
 const SLEEP_IMPORT = "import { setTimeout as sleep } from 'node:timers/promises'"
 /** This import hides the global of the same name. */
 const FAKE_CLOCK = `
@@ -26,6 +28,7 @@ export interface ProductionServer {
   readonly process: ServerProcess
   /** Resolves with all log entries when the process has exited. */
   readonly log: Promise<LogLine[]>
+  readonly stderr: Promise<string>
 }
 
 /** Copies the production app's server.ts with the tests' `setUp`, and returns the copy's path. */
@@ -36,12 +39,14 @@ export function copyServer (t: Teardown, clock: 'fake' | 'real'): string {
   const source = readPage(`${PRODUCTION_APP}/src/server.ts`)
   let contents = replace(source, "'./app.ts'", "'./production-routes.ts'")
   if (clock === 'fake') contents = replace(contents, SLEEP_IMPORT, FAKE_CLOCK)
-  const outfile = join(folder, 'server.cjs')
+  const outfile = join(folder, 'server.mjs')
   buildSync({
     stdin: { contents, loader: 'ts', resolveDir: FIXTURES },
     bundle: true,
     packages: 'external',
     platform: 'node',
+    format: 'esm',
+    banner: { js: REQUIRE },
     outfile
   })
   return outfile
@@ -53,7 +58,7 @@ export function runCopy (
 ): ProductionServer {
   const child = fork(file, {
     execArgv: [],
-    stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
+    stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     env: {
       HOST: '127.0.0.1',
       PORT: String(port),
@@ -63,7 +68,8 @@ export function runCopy (
   })
   killAtExit(child)
   t.teardown(() => child.kill('SIGKILL'))
-  return { process: new ServerProcess(child), log: text(child.stdout!).then(parseLog) }
+  const log = text(child.stdout!).then(parseLog)
+  return { process: new ServerProcess(child), log, stderr: text(child.stderr!) }
 }
 
 /** Starts a copy, and resolves when it listens. */

@@ -6,15 +6,16 @@ import { join } from 'node:path'
 import { setTimeout as later } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import { ROOT } from '../docs/pages.ts'
-import { createRedis, startRedis } from '../helpers/brokers.ts'
+import { createRedis, findFreePort, startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { startDistantLink } from '../helpers/busy-node.ts'
 import { connect } from '../helpers/client.ts'
 import { startProgram } from '../helpers/example.ts'
+import { isRefused } from '../helpers/tcp.ts'
 import { until } from '../helpers/until.ts'
 import { startHaproxy } from './haproxy.ts'
 import { startPosts } from './posts.ts'
-import { copyServer, engineOf, makeBusy, startCopy } from './production.ts'
+import { copyServer, engineOf, makeBusy, runCopy, startCopy } from './production.ts'
 
 const PHASE_MS = 15_000
 const OPTIONS = { skip: skipWithout('redis-server'), timeout: 300_000 }
@@ -72,18 +73,20 @@ void t.test('HAProxy takes a node back before it removes the next', {
   t.strictSame(Object.keys(await stopPosts()), ['204'], 'every request is served')
 })
 
-void t.test('a node that starts without Redis becomes ready while busy', {
+void t.test('a node that starts without Redis listens only once it has it', {
   ...OPTIONS
 }, async (t) => {
   const redis = await createRedis(t)
-  const { port: redisPort } = await startDistantLink(t, redis.port)
-  const node = await startCopy(t, copyServer(t, 'real'), { redisPort })
-  const url = `http://127.0.0.1:${node.process.port}/ready`
-  await makeBusy(node)
-  t.equal(await statusOf(url), 503)
+  const port = await findFreePort()
+  const node = runCopy(t, copyServer(t, 'real'), { redisPort: redis.port, port })
+  await node.process.next('starting', 60_000)
+  await later(PHASE_MS)
+  t.equal(await isRefused(port), true, 'not even after the timeout of engineReady')
 
-  await redis.start()
-  await t.resolves(until(async () => await statusOf(url) === 200))
+  await Promise.all([node.process.next('ready', 60_000), redis.start()])
+  t.equal(await statusOf(`http://127.0.0.1:${port}/ready`), 200)
+  node.process.child.kill('SIGKILL')
+  t.ok((await node.log).some(({ msg }) => msg === 'still waiting for the broker'))
 })
 
 void t.test('a node of two-nodes.ts is healthy once it has been ready', {
