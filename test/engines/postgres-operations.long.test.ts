@@ -1,4 +1,3 @@
-import { writeFileSync } from 'node:fs'
 import { rename, writeFile } from 'node:fs/promises'
 import { join as joinPath } from 'node:path'
 import { Client, Pool } from 'pg'
@@ -6,14 +5,13 @@ import { Registry } from 'prom-client'
 import t from 'tap'
 import { postgresEngine } from '../../src/engines/postgres-engine.ts'
 import { websockMetrics } from '../../src/metrics/index.ts'
-import { createFolder, startBroker } from '../helpers/brokers.ts'
+import { createFolder } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { startEngine } from '../helpers/engines.ts'
 import { readNumbers, join, type RoomMessage } from '../helpers/kept-rooms.ts'
 import { begin, broadcastInSql, startPostgresRooms } from '../helpers/postgres-rooms.ts'
 import {
-  createPool, giveToServer, startPostgres, startStandby, userOfPostgres,
-  type PostgresServer
+  createPool, giveToServer, startPgBouncer, startPostgres, startStandby, type PostgresServer
 } from '../helpers/postgres.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { HTTPS, type Teardown, type TestServer } from '../helpers/server.ts'
@@ -290,31 +288,4 @@ async function startTlsServer (t: Teardown): Promise<PostgresServer> {
     hostssl all app 127.0.0.1/32 scram-sha-256`)
   await server.configure('ssl', 'on')
   return server
-}
-
-/** Returns a pool that connects to the server through a new PgBouncer. */
-async function startPgBouncer (
-  t: Teardown, server: PostgresServer, mode: 'session' | 'transaction'
-): Promise<Pool> {
-  const { port } = await startBroker(t, {
-    name: 'pgbouncer',
-    user: userOfPostgres(),
-    ready: /process up/,
-    taken: /Address already in use/,
-    // PgBouncer takes its port from a file only.
-    args: (port, folder) => {
-      writeFileSync(joinPath(folder, 'pgbouncer.ini'), [
-        '[databases]',
-        `postgres = host=127.0.0.1 port=${server.port} user=test`,
-        '[pgbouncer]',
-        'listen_addr = 127.0.0.1',
-        `listen_port = ${port}`,
-        'unix_socket_dir =',
-        'auth_type = any',
-        `pool_mode = ${mode}`
-      ].join('\n'))
-      return ['pgbouncer.ini']
-    }
-  }, giveToServer)
-  return createPool(t, port)
 }

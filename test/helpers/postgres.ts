@@ -1,5 +1,7 @@
 import { execFile, execFileSync, type SpawnOptions } from 'node:child_process'
-import { mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync } from 'node:fs'
+import {
+  mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync
+} from 'node:fs'
 import { chown, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
@@ -122,6 +124,33 @@ export function createPool (t: Teardown, port: number, config: PoolConfig = {}):
   pool.on('error', () => {})
   t.teardown(() => pool.end())
   return pool
+}
+
+/** Returns a pool that connects to the server through a new PgBouncer. */
+export async function startPgBouncer (
+  t: Teardown, server: PostgresServer, mode: 'session' | 'transaction'
+): Promise<Pool> {
+  const { port } = await startBroker(t, {
+    name: 'pgbouncer',
+    user: userOfPostgres(),
+    ready: /process up/,
+    taken: /Address already in use/,
+    // PgBouncer takes its port from a file only.
+    args: (port, folder) => {
+      writeFileSync(join(folder, 'pgbouncer.ini'), [
+        '[databases]',
+        `* = host=127.0.0.1 port=${server.port} user=test`,
+        '[pgbouncer]',
+        'listen_addr = 127.0.0.1',
+        `listen_port = ${port}`,
+        'unix_socket_dir =',
+        'auth_type = any',
+        `pool_mode = ${mode}`
+      ].join('\n'))
+      return ['pgbouncer.ini']
+    }
+  }, giveToServer)
+  return createPool(t, port)
 }
 
 let databases = 0

@@ -84,6 +84,19 @@ for (const $call of ['read', 'write', 'tidy', 'tidySync']) {
   })
 }
 
+void t.test('a mutation also counts the frame that it retains', async (t) => {
+  const input = 'x'.repeat(9_000)
+  const refs = Array.from({ length: 40 }, (_, n) => String.fromCharCode(65 + n)).join('')
+  const countStarted = async ($call: string): Promise<number> => {
+    const { sendEach, started } = await startCalls(t, { maxConcurrentCalls: 100 })
+    await sendEach(refs, { $call, input })
+    return started().length
+  }
+  const queries = await countStarted('read')
+  const mutations = await countStarted('write')
+  t.ok(mutations < queries * 2 / 3, `${mutations} mutations run, and ${queries} queries`)
+})
+
 void t.test('a call that throws synchronously counts until its cleanups finish', async (t) => {
   const { sendEach, finish, outcomes } = await startCalls(t)
   await sendEach('abcd', { $call: 'tidyFailed' })

@@ -12,7 +12,16 @@ const BYTES_PER_MESSAGE = 64
 
 /** One message of a frame, decoded but not yet validated. */
 export class Part {
-  constructor (readonly message: unknown, readonly frame: string | Buffer) {}
+  constructor (readonly message: unknown, readonly batch: Batch, readonly index: number) {}
+
+  get frame (): string | Buffer { return this.batch.frame }
+}
+
+/** What the parts of a frame share. */
+interface Batch {
+  readonly frame: string | Buffer
+  /** The messages of a second decoding. The reference is weak, because no limit counts them. */
+  copies?: WeakRef<readonly unknown[]>
 }
 
 /**
@@ -33,10 +42,11 @@ export function buildSplit (
         : decodeAll(codec, frame)
       rejectPromise(messages, '`decodeAll` of the codec')
       if (!Array.isArray(messages)) return undefined
-      return messages.map((message) => {
+      const batch = { frame }
+      return messages.map((message, index) => {
         // Validation reports a promise, but the connection may close before it gets that far.
         if (isThenable(message)) ignoreRejection(message)
-        return new Part(message, frame)
+        return new Part(message, batch, index)
       })
     } catch {
       return undefined
