@@ -14,6 +14,17 @@ void t.test('creates one card for a call and its retry, per user', async (t) => 
   t.equal((await ann.cards.create(input, { ref: 'form' })).number, 10)
 })
 
+void t.test('does not take a reused ref with other fields for a retry', async (t) => {
+  const { bob } = await setUp(t)
+  const other = { ...FIELDS, title: 'Another title' }
+  await bob.cards.create({ ...BOARD, fields: FIELDS }, { ref: 'new' })
+  t.hasStrict(await bob.cards.create({ ...BOARD, fields: other }, { ref: 'new' }), other)
+
+  await bob.cards.update({ ...CARD, version: 1, fields: FIELDS }, { ref: 'edit' })
+  const edited = await bob.cards.update({ ...CARD, version: 2, fields: other }, { ref: 'edit' })
+  t.hasStrict(edited, other)
+})
+
 void t.test('reports each invalid field', async (t) => {
   const { bob } = await setUp(t)
   const fields = { ...FIELDS, title: ' ', dueAt: new Date('1999-01-01') }

@@ -11,6 +11,13 @@ void t.test('adds one comment for a call and its retry', async (t) => {
   t.strictSame((await store.listComments(CARD)).filter(({ text }) => text === 'Once'), [comment])
 })
 
+void t.test('does not take a reused ref with another text for a retry', async (t) => {
+  const { cy } = await setUp(t)
+  for (const text of ['First', 'Second']) {
+    t.hasStrict(await cy.comments.add({ ...CARD, text }, { ref: 'form' }), { text })
+  }
+})
+
 void t.test('limits the length and the number of comments', async (t) => {
   const { store, cy } = await setUp(t)
   const add = (text: string) => cy.comments.add({ ...CARD, text })
