@@ -11,11 +11,12 @@ import { after } from './real-time.ts'
 import type { Expectation } from './transcript.ts'
 import { encodeLogin } from '../wire/auth.ts'
 import { isCodec } from '../wire/codec.ts'
+import { TestLogin, type TestAuth } from './test-login.ts'
 import type { ExpectOptions, Refusal } from './types.ts'
 
 export interface UpgradeOptions {
   /** The login for `ws.authenticate`, sent as by the client's `auth`. A cookie needs no token. */
-  readonly auth?: { readonly user: string | number, readonly token?: string }
+  readonly auth?: TestAuth
   /** Additional request headers, such as `cookie`, `origin` or `authorization`. */
   readonly headers?: OutgoingHttpHeaders
   /** The subprotocols that the client offers, in order of preference. */
@@ -30,6 +31,8 @@ export interface Answer {
   readonly head: Buffer
   /** Undefined when the upgrade succeeded. */
   readonly refused: Refusal | undefined
+  /** Defined if `auth` has `getToken`. */
+  readonly login?: TestLogin | undefined
 }
 
 /**
@@ -45,9 +48,12 @@ export async function askForUpgrade (
 ): Promise<Answer> {
   const { subprotocols = codec === 'raw' || isCodec(codec) ? [] : Object.keys(codec) } = options
   const { auth } = options
-  const offer = [...subprotocols, ...auth ? encodeLogin(String(auth.user), auth.token) : []]
+  const login = auth?.getToken && new TestLogin(auth.getToken.bind(auth))
+  const token = auth?.token ?? (login && await auth?.getToken?.()) ?? undefined
+  const offer = [...subprotocols, ...auth ? encodeLogin(String(auth.user), token) : []]
   const request = (isTls ? requestHttps : requestHttp)({
     ...target,
+    ...login && { path: login.extendPath(target.path ?? '/') },
     headers: {
       connection: 'Upgrade',
       upgrade: 'websocket',
@@ -64,7 +70,7 @@ export async function askForUpgrade (
     })
     request.on('error', reject).on('close', cancel)
     request.on('upgrade', (response, socket, head) =>
-      resolve({ headers: response.headers, socket, head, refused: undefined })
+      resolve({ headers: response.headers, socket, head, refused: undefined, login })
     )
     request.on('response', (response) => { readRefusal(response).then(resolve, reject) })
     request.end()

@@ -1,7 +1,10 @@
 // Runs the routes of "Login and removal", the login recipe, and the reference's other verifier.
 import jwt from '@fastify/jwt'
+import { Registry } from 'prom-client'
 import t, { type Test } from 'tap'
 import { WebSocket } from 'ws'
+import { websockMetrics } from '../../src/metrics/index.ts'
+import { drive } from '../../src/testing/index.ts'
 import { openClient, startPlugin } from '../example/helpers.ts'
 import { connect } from '../helpers/client.ts'
 import { buildApp, startServer, type TestServer } from '../helpers/server.ts'
@@ -57,6 +60,27 @@ for (const [name, [path, start]] of Object.entries(SESSION_ROUTES)) {
     t.strictSame(logs, [])
   })
 }
+
+void t.test('the route of the guide renews a login until its role changes', async (t) => {
+  const registry = new Registry()
+  let route: any
+  const { app } = await startServer(t, async (app) => {
+    await app.register(jwt, { secret: SECRET })
+    await app.register(websockMetrics, { registry })
+    const get = (url: string, options: never): unknown => app.get(url, (route = options))
+    await runBlock(GUIDE, 'renewForMs', { app: { get } })
+  })
+  const roles = ['admin', 'admin', 'admin', 'guest']
+  const getToken = (): string =>
+    app.jwt.sign({ sub: 'ann', fva: roles.length, role: roles.shift() }, { expiresIn: '10m' })
+  await using driven = await drive(route, { app, auth: { user: 'ann', getToken } })
+  await driven.advance(3_000_000)
+  t.strictSame(await driven.closed, { code: 3000, reason: 'login expired' })
+  const { values } = await registry.getSingleMetric('websocket_login_renewals_total')!.get()
+  t.strictSame(Object.fromEntries(values.map(({ labels, value }) => [labels.result, value])), {
+    renewed: 2, changed: 1, rejected: 0, failed: 0, unanswered: 0
+  })
+})
 
 void t.test('the client of the guide refreshes its token for another verifier', async (t) => {
   const expiresAt = new Date(Date.now() + 3_600_000)

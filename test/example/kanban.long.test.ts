@@ -1,8 +1,9 @@
 // Ann and Bob work on one board in Chromium. Each step continues where the previous one ended.
+import jsonwebtoken from 'jsonwebtoken'
 import t from 'tap'
 import { skipWithout } from '../helpers/browser.ts'
 import { startExample } from '../helpers/example.ts'
-import { until } from '../helpers/until.ts'
+import { until, untilAnswered } from '../helpers/until.ts'
 import { sendJson } from './helpers.ts'
 import { openAs } from './kanban-tab.ts'
 
@@ -255,6 +256,21 @@ void t.test('an unsent comment is not sent in the name of the next user', { skip
   await tab.openCard('Choose a typeface')
   await tab.comment('Hello')
   await tab.shows(t, '.comments .prose', [...earlier, 'Hello'])
+})
+
+void t.test('the page renews its token on its connection', { skip }, async (t) => {
+  const { page, problems } = await openAs(t, (await startExample(t)).port, 'Ann')
+  const token = jsonwebtoken.sign({ sub: 'ann' }, 'kanban demo', { expiresIn: 20 })
+  const frames: string[] = []
+  page.on('websocket', (socket) => {
+    socket.on('framesent', ({ payload }) => frames.push(String(payload)))
+  })
+  await page.evaluate(`sessionStorage.setItem('kanban token', '${token}')`)
+  await page.reload()
+  const readToken = () => page.evaluate<string>("sessionStorage.getItem('kanban token')")
+  const renewed = await untilAnswered(readToken, (stored) => stored !== token, 60_000)
+  await until(() => frames.some((frame) => frame.endsWith(`+${renewed}`)))
+  t.strictSame(problems, [])
 })
 
 void t.test('with several workers, the page says what it needs', async (t) => {

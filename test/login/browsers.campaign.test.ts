@@ -16,14 +16,15 @@ const SCRIPT = bundle(`
 
   const fetchToken = async () => (await fetch('/token')).text()
   const GET_TOKEN = {
-    token: ({ refresh }) => refresh ? fetchToken() : 'stale',
+    token: async ({ refresh }) => refresh ? (cached = await fetchToken()) : cached,
     cookie: ({ refresh }) => refresh ? fetch('/cookie').then(() => '') : ''
   }
-  let client, ends
+  let client, ends, cached
 
   window.logIn = (user, kind, isPolling) => {
     client?.close()
     ends = []
+    cached = 'stale'
     client = connect('ws://' + location.host + '/ws', {
       auth: { user, getToken: GET_TOKEN[kind] }, WebSocket: isPolling ? PollingWebSocket : undefined
     })

@@ -62,7 +62,7 @@ void t.test('stops a client whose credential is wrong, and runs nothing', async 
   const attempts: Array<[object, object, number]> = [
     [{}, REJECTED, 1],
     [ann(() => 'garbled'), REJECTED, 2],
-    [ann(() => sign('ann', -1)), REJECTED, 2],
+    [ann(() => sign('ann', -60)), REJECTED, 2],
     [ann(() => sign('bob')), ANOTHER_USER, 1],
     [{ auth: { user: 'ann' }, WebSocket: pageOfBob }, ANOTHER_USER, 1],
     [{ WebSocket: pageOfBob }, { code: 4401, reason: 'pass auth.user to connect()' }, 1],
@@ -85,6 +85,20 @@ void t.test('refreshes a stale token, also after getToken has failed', async (t)
   }))
   await until(() => handled.length > 0)
   t.strictSame([refreshes, handled, reports], [[false, true, true], [['ann', 1]], []])
+})
+
+void t.test('a cache that lags behind an expiry does not end a new client either', async (t) => {
+  const { now } = Date
+  const stoppedAt = now()
+  t.teardown(() => { Date.now = now })
+  Date.now = () => stoppedAt
+  const { handled, open, sign } = await startLogin(t)
+  // The name has the two characters by which base64url differs.
+  const stale = sign('ann', -1, { name: '???>>>' })
+  let calls = 0
+  const { ends } = open(ann(() => ++calls <= 3 ? stale : sign('ann')))
+  await until(() => handled.length > 0)
+  t.strictSame(ends, Array(3).fill('4401 login rejected'))
 })
 
 void t.test('undefined from getToken fails only that attempt', async (t) => {

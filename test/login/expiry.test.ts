@@ -110,7 +110,7 @@ async function expireWith (
   }
   const { client, ends } = open({ auth: { user: 'ann', getToken }, firstWaitMs: 1, maxWaitMs: 1 })
   await until(() => handled.length === 1)
-  skipSeconds(t, 61)
+  skipSeconds(t, 120)
   client.send({ value: 2 })
   await until(() => handled.length === 2 || client.getSnapshot().status === 'closed')
   return { isBack: handled.length === 2, refreshes, ends }

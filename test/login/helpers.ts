@@ -1,7 +1,8 @@
 import cookie from '@fastify/cookie'
 import jwt from '@fastify/jwt'
 import { WebSocket } from 'ws'
-import { typed } from '../../src/index.ts'
+import { defineWebsocketRoute, typed } from '../../src/index.ts'
+import { drive } from '../../src/testing/index.ts'
 import { openClient } from '../example/helpers.ts'
 import { startServer, type App, type Teardown } from '../helpers/server.ts'
 
@@ -77,4 +78,50 @@ export async function startLogin (t: Teardown, setup: Setup = {}) {
   }
   const errors = (): unknown[] => server.logs.map(({ err }) => err?.message)
   return { ...server, handled, sign, open, errors }
+}
+
+/** A route for `drive`, which gives the whole app its fake clock. */
+const CLOCK_ROUTE = defineWebsocketRoute({ websocketHandler: {} })
+
+/** Short, so that no step of the fake clock times out long polling. */
+export const LIFE_SECONDS = 8
+/** When the client of such a login is asked for a token. */
+export const UNTIL_ASKED_MS = 6000
+
+/** Like `startLogin`, with `renewForMs`. `Date.now` stops, and `advance` moves the timers. */
+export async function startRenewing (
+  t: Teardown, { verify, renewForMs = 3_600_000, ...setup }: RenewalSetup = {}
+) {
+  const now = inSeconds(0) * 1000
+  t.teardown(() => { Date.now = realNow })
+  Date.now = () => now
+  const server = await startLogin(t, {
+    ...setup,
+    async prepare (app) {
+      app.get('/clock', CLOCK_ROUTE as never)
+      await setup.prepare?.(app)
+    },
+    handler: {
+      async init ({ request }, ws) {
+        const check = (token: string): unknown =>
+          verify === undefined ? request.jwtVerify() : verify(token, request)
+        return ws.ok((await ws.authenticate(check, { renewForMs })).sub)
+      },
+      ...setup.handler
+    }
+  })
+  const clock = await drive(CLOCK_ROUTE, { app: server.app })
+  t.teardown(() => clock[Symbol.asyncDispose]())
+
+  /** The results that have occurred. */
+  function results (): Record<string, number> {
+    const { renewals = {} } = server.app.websock.stats().routes[setup.path ?? '/'] ?? {}
+    return Object.fromEntries(Object.entries<number>(renewals).filter(([, count]) => count > 0))
+  }
+  return { ...server, advance: (ms: number) => clock.advance(ms), results }
+}
+
+interface RenewalSetup extends Setup {
+  readonly verify?: (token: string, request: any) => unknown
+  readonly renewForMs?: number
 }

@@ -76,11 +76,21 @@ void t.test('the production app', { skip: skipWithout('postgres') }, async (t) =
   })
 
   await t.test('loses no write when a token expires', async (t) => {
-    const { users, traffic } = await startApp(t, project, { first: '3s', later: '1h' })
-    await eventually(() => users.every(({ login }) => login.refreshes > 0))
+    const lifetimes = { first: '3s', later: '1h', laterClaims: { role: 'guest' } }
+    const { users, traffic } = await startApp(t, project, lifetimes)
+    await eventually(() => users.every(({ login }) => login.expiries > 0))
     await traffic.progress()
     await traffic.check(t, postgres)
     t.strictSame(traffic.failures, [])
+  })
+
+  await t.test('renews a login on its connection', async (t) => {
+    const { users, traffic } = await startApp(t, project, { first: '15s', later: '1h' })
+    const expiredAt = Date.now() + 15_000
+    await eventually(() => Date.now() > expiredAt)
+    await traffic.progress()
+    await traffic.check(t, postgres)
+    t.strictSame(users.map(({ login }) => login), users.map(() => ({ refreshes: 1, expiries: 0 })))
   })
 
   await t.test('removes a user in a broker outage, and confirms it afterwards', async (t) => {

@@ -10,32 +10,44 @@ export const RETRY = { retry: true }
 const TIMEOUT_MS = 90_000
 
 /** How long the first token and the later ones last, such as `'3s'`. With null, for ever. */
-export interface Lifetimes { first: string | null, later: string | null }
+export interface Lifetimes {
+  first: string | null
+  later: string | null
+  /** Further claims of the later tokens, which prevent a renewal. */
+  laterClaims?: object
+}
 
 export type User = Awaited<ReturnType<typeof openUser>>
 
 /** Runs the project's client, 10 ms away from a node. `link.targetPort` is the next node. */
 export async function openUser (
   t: Teardown, { folder, secret }: Project, id: string | number, port: number,
-  { first, later }: Lifetimes = { first: '1h', later: '1h' }
+  { first, later, laterClaims }: Lifetimes = { first: '1h', later: '1h' }
 ) {
   const load = createRequire(join(folder, 'package.json'))
   const { describeFailure, openClient } = load('./src/client.ts')
   const { viewList } = load('./src/view.ts')
-  const sign = (lifetime: string | null): string =>
-    load('fast-jwt').createSigner({ key: secret, expiresIn: lifetime ?? undefined })({ sub: id })
+  const sign = (lifetime: string | null, claims?: object): string => load('fast-jwt')
+    .createSigner({ key: secret, expiresIn: lifetime ?? undefined })({ sub: id, ...claims })
 
   const link = await startProxy(t, port)
   link.delayMs = 10
-  const login = { refreshes: 0 }
+  const login = { refreshes: 0, expiries: 0 }
+  let token: string | undefined
   const { client, api } = openClient(`ws://127.0.0.1:${link.port}/ws`, {
     user: id,
     getToken ({ refresh }: { refresh: boolean }) {
-      if (refresh) login.refreshes++
-      return sign(login.refreshes === 0 ? first : later)
+      if (refresh) {
+        login.refreshes++
+        token = sign(later, laterClaims)
+      }
+      return (token ??= sign(first))
     }
   })
   t.teardown(() => client.close())
+  client.subscribe(({ reason }: { reason?: string }) => {
+    if (reason === 'login expired') login.expiries++
+  })
 
   const view = { items: [] as Array<{ id: number, text: string }>, status: 'loading' }
   function watch (listId: number): void {

@@ -1,8 +1,9 @@
 import jwt from '@fastify/jwt'
-import type { FastifyInstance } from 'fastify'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
 import fastifyPlugin from 'fastify-plugin'
 import type { ZodTypeProvider } from 'fastify-type-provider-zod'
 import { z } from 'zod'
+import { Unauthorized } from './errors.ts'
 import { UserId } from './schemas.ts'
 
 const Claims = z.object({ sub: UserId, exp: z.number() })
@@ -13,15 +14,29 @@ export interface LoginOptions {
   readonly secret: string
 }
 
-/** Adds a route that responds with a token. A real app would check a password first. */
+/** Adds the routes that respond with a token. A real app would check a password first. */
 export const login = fastifyPlugin<LoginOptions>(async (app, { secret }) => {
   await app.register(jwt, { secret })
+  const sign = (user: string): string => app.jwt.sign({ sub: user }, { expiresIn: '8h' })
 
   app.withTypeProvider<ZodTypeProvider>().post('/kanban/login', {
     bodyLimit: 1024,
     schema: { body: z.object({ user: UserId }) }
-  }, async ({ body }) => app.jwt.sign({ sub: body.user }, { expiresIn: '8h' }))
+  }, async ({ body }) => sign(body.user))
+
+  // A real app would require a refresh token, so that a stolen token cannot be kept alive.
+  app.post('/kanban/refresh', async (request) => sign(authenticate(request).sub))
 })
+
+/** Returns who has sent a request with a bearer token. Throws a 401 for anyone else. */
+export function authenticate ({ headers, server }: FastifyRequest): Login {
+  const token = headers.authorization?.replace(/^Bearer /i, '') ?? ''
+  const claims = verifyToken(server, token)
+  if (claims === undefined) {
+    throw new Unauthorized()
+  }
+  return claims
+}
 
 /** Returns who a token belongs to, or undefined if it is invalid or has expired. */
 export function verifyToken (app: FastifyInstance, token: string): Login | undefined {

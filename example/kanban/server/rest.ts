@@ -3,8 +3,7 @@ import type { FastifyError, FastifyReply, FastifyRequest } from 'fastify'
 import type { FastifyPluginAsyncZod } from 'fastify-type-provider-zod'
 import { createCaller } from 'fastify-websock'
 import { MAX_MESSAGE_BYTES } from '../shared/limits.ts'
-import { Unauthorized } from './errors.ts'
-import { verifyToken } from './login.ts'
+import { authenticate } from './login.ts'
 import { procedures } from './route.ts'
 import { CardFields, OnBoard } from './schemas.ts'
 
@@ -30,13 +29,9 @@ export const restRoutes: FastifyPluginAsyncZod = async (app) => {
 }
 
 /** A caller runs no `init`, so it gets the state that `init` would return. */
-function callerOf ({ server, log, headers }: FastifyRequest) {
-  const token = headers.authorization?.replace(/^Bearer /i, '') ?? ''
-  const login = verifyToken(server, token)
-  if (login === undefined) {
-    throw new Unauthorized()
-  }
-  return createCaller(procedures, { server, log, state: { user: login.sub } })
+function callerOf (request: FastifyRequest) {
+  const { server, log } = request
+  return createCaller(procedures, { server, log, state: { user: authenticate(request).sub } })
 }
 
 /** Fastify's default handler would send the message of an unexpected error to the client. */

@@ -25,7 +25,7 @@ async function setUp (t: Test) {
     headers: { authorization: `Bearer ${app.jwt.sign({ sub: user }, { expiresIn: '1h' })}` },
     body: { title }
   })
-  return { store: app.store, log, addCard }
+  return { app, store: app.store, log, addCard }
 }
 
 void t.test('an unexpected error is logged, and the client gets only its status', async (t) => {
@@ -55,4 +55,17 @@ void t.test('a 4xx error has the body of Fastify, with its code and message', as
   t.match((await addCard('bob', '')).json(), {
     statusCode: 400, code: 'FST_ERR_VALIDATION', error: 'Bad Request', message: /title/
   })
+})
+
+void t.test('only a valid token is refreshed', async (t) => {
+  const { app } = await setUp(t)
+  const refresh = (exp: number) => app.inject({
+    method: 'POST',
+    url: '/kanban/refresh',
+    headers: { authorization: `Bearer ${app.jwt.sign({ sub: 'ann', exp })}` }
+  })
+  const now = Math.floor(Date.now() / 1000)
+  const { sub, exp } = app.jwt.verify<{ sub: string, exp: number }>((await refresh(now + 60)).body)
+  t.strictSame([sub, exp > now + 3600], ['ann', true])
+  t.equal((await refresh(now - 60)).statusCode, 401)
 })

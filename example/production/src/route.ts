@@ -8,7 +8,9 @@ interface Claims { sub: string | number, exp: number }
 export const route = defineWebsocketRoute({
   websocketHandler: {
     async init ({ request }, ws) {
-      const { sub } = await ws.authenticate(() => request.jwtVerify<Claims>())
+      const { sub } = await ws.authenticate(() => request.jwtVerify<Claims>(), {
+        renewForMs: 8 * 3_600_000
+      })
       return ws.ok({ user: String(sub) })
     },
     procedures: { lists, members, items }
