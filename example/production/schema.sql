@@ -18,8 +18,8 @@ CREATE TABLE items (
 );
 CREATE INDEX ON items (list_id);
 
--- src/write-once.ts needs these two tables.
-CREATE TABLE handled_calls (
+-- The SQL of `writeOnceSchema()`.
+CREATE TABLE IF NOT EXISTS handled_calls (
   owner text,
   path text,
   ref text,
@@ -27,8 +27,9 @@ CREATE TABLE handled_calls (
   written_at timestamptz NOT NULL DEFAULT now(),
   PRIMARY KEY (owner, path, ref)
 );
+CREATE INDEX IF NOT EXISTS handled_calls_written_at_idx ON handled_calls (written_at);
 
-CREATE TABLE latest_writes (
+CREATE TABLE IF NOT EXISTS latest_writes (
   owner text,
   sender text,
   target text,
@@ -36,3 +37,4 @@ CREATE TABLE latest_writes (
   written_at timestamptz NOT NULL DEFAULT now(),
   PRIMARY KEY (owner, sender, target)
 );
+CREATE INDEX IF NOT EXISTS latest_writes_written_at_idx ON latest_writes (written_at);

@@ -88,16 +88,17 @@ void t.test('ending a room removes the members who follow its history', async (t
 })
 
 void t.test('a REST retry stores its order once', async (t) => {
-  const orders = new Map<string, { orderId: number }>()
-  async function orderOnce (user: string, ref: string) {
-    const key = JSON.stringify([user, ref])
-    if (!orders.has(key)) orders.set(key, { orderId: orders.size + 1 })
+  const orders = new Map<string, unknown>()
+  const insertOrder = async (): Promise<object> => ({ orderId: orders.size + 1 })
+  async function writeOnce ({ state, ref }: any, _target: null, write: () => Promise<unknown>) {
+    const key = JSON.stringify([state.user, ref])
+    if (!orders.has(key)) orders.set(key, await write())
     return orders.get(key)
   }
   const { app } = await startServer(t, async (app) => {
     useZod(app)
     await runBlock('guides/server-side-calls', 'idempotency-key', {
-      app, z, procedure, createCaller, db: { orderOnce }, authenticate: (cookie: string) => cookie
+      app, z, procedure, createCaller, writeOnce, insertOrder, authenticate: (user: string) => user
     })
   })
   const order = (cookie: string, key: string) => app.inject({

@@ -2,18 +2,23 @@
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { writeOnceSchema } from '../../src/engines/postgres-engine.ts'
 import { PACKED_PAGES, PRODUCTION_APP, readPage, ROOT } from '../docs/pages.ts'
 import { findCodeBlock } from '../example/helpers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { installProject, PAGE, runShell, startNode, startTerminal } from './project.ts'
 
-void t.test('the manual shows each file of the project, except for the terminal', async (t) => {
+void t.test('the manual shows each file of the project, except for two', async (t) => {
   const manual = PACKED_PAGES.map(readPage).join('\n')
   const unshown = readdirSync(join(ROOT, PRODUCTION_APP, 'src'))
     .filter((name) => !manual.includes(readPage(`${PRODUCTION_APP}/src/${name}`)))
-  t.strictSame(unshown, ['terminal.ts'])
-  const tables = findCodeBlock('docs/guides/reliable-writes.md', 'CREATE TABLE')
-  t.ok(readPage(`${PRODUCTION_APP}/schema.sql`).includes(tables), 'the tables of writeOnce')
+  t.strictSame(unshown, ['items.ts', 'terminal.ts'])
+  const excerpt = findCodeBlock('docs/guides/reliable-writes.md', 'const edit')
+  t.ok(readPage(`${PRODUCTION_APP}/src/items.ts`).includes(excerpt), 'the excerpt of items.ts')
+})
+
+void t.test('schema.sql has the tables of writeOnce', async (t) => {
+  t.ok(readPage(`${PRODUCTION_APP}/schema.sql`).includes(writeOnceSchema()))
 })
 
 void t.test('the installed project', { skip: skipWithout('postgres') }, async (t) => {

@@ -1,23 +1,27 @@
-// Runs `writeOnce` of the production app on PostgreSQL, with the tables of its schema.sql.
+// Lost replies, and attempts that race or overtake each other, with `@fastify/postgres`.
 import createError from '@fastify/error'
 import fastifyPostgres from '@fastify/postgres'
 import type { PoolClient } from 'pg'
 import t, { type Test } from 'tap'
 import { z } from 'zod'
+import { createWriteOnce, writeOnceSchema } from '../../src/engines/postgres-engine.ts'
 import { createCaller } from '../../src/index.ts'
+import { openTab, procedure } from '../docs/procedure-blocks.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { createDatabase, startPostgres, type PostgresServer } from '../helpers/postgres.ts'
 import { startServer } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
-import { PRODUCTION_APP, readPage } from './pages.ts'
-import { openTab, procedure } from './procedure-blocks.ts'
-import { loadModule } from './published-code.ts'
+import { SECRET, type UserCall } from './write-once.ts'
 
 const RETRY = { retry: true }
-const OVERTAKEN = { name: 'ReplyError', statusCode: 409, code: 'OVERTAKEN' }
+const OVERTAKEN = { name: 'ReplyError', statusCode: 409, code: 'FST_WEBSOCK_OVERTAKEN' }
 const NoSuchLine = createError('NO_SUCH_LINE', 'Your cart has no such line', 404)
 
-const { writeOnce } = loadModule(readPage(`${PRODUCTION_APP}/src/write-once.ts`))
+const writeOnce = createWriteOnce<UserCall, PoolClient>({
+  secret: SECRET,
+  user: (call) => call.state.user,
+  transaction: (work, call) => call.server.pg.transact(work)
+})
 
 /** Each call takes the next of `obstacles` before it writes, and fails if that throws. */
 function createProcedures (obstacles: Array<() => unknown>): any {
@@ -57,7 +61,7 @@ function createProcedures (obstacles: Array<() => unknown>): any {
 /** Serves a shopping cart. Ann has the lines 1 and 2, and Bob has line 3. */
 async function openCart (t: Test, postgres: PostgresServer) {
   const pool = await createDatabase(t, postgres)
-  await pool.query(readPage(`${PRODUCTION_APP}/schema.sql`))
+  await pool.query(writeOnceSchema())
   await pool.query(`
     CREATE TABLE cart_lines (id serial, owner text, item text, quantity int);
     INSERT INTO cart_lines (owner, quantity) VALUES ('ann', 1), ('ann', 1), ('bob', 1)`)
@@ -208,7 +212,7 @@ void t.test('writeOnce', { skip: skipWithout('postgres') }, async (t) => {
       .setQuantity({ lineId: 1, quantity }, { sequence: { sender: 'tab', number } })
     const later = set(2, 10 ** 15 - 1)
     await cart.untilBlocked(1)
-    const earlier = t.rejects(set(3, 1), { statusCode: 409, code: 'OVERTAKEN' })
+    const earlier = t.rejects(set(3, 1), { statusCode: 409, code: 'FST_WEBSOCK_OVERTAKEN' })
     await cart.untilBlocked(2)
     await unlock()
     await Promise.all([later, earlier])
