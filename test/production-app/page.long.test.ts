@@ -66,6 +66,6 @@ void t.test('the installed project', { skip: skipWithout('postgres') }, async (t
     ann.type('remove bob')
     t.match(await bob.prints('ended'), 'You are not a member')
     bob.type('add Cake')
-    t.match(await bob.prints('saved'), 'You are not a member')
+    t.equal(await bob.prints('not a member'), 'Rejected: You are not a member of this list')
   })
 })
