@@ -17,11 +17,14 @@ const SLEEP_IMPORT = "import { setTimeout as sleep } from 'node:timers/promises'
 const FAKE_CLOCK = `
   import { setTimeout } from './production-clock.ts'
   const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms))`
+const IGNORE_ERRORS = 'data:text/javascript,process.on("uncaughtException", () => {})'
 
 export interface Settings {
   readonly redisPort: number
   readonly port?: number
   readonly fault?: Fault
+  /** Whether the process survives an uncaught error, as under a supervisor that only logs it. */
+  readonly ignoresErrors?: boolean
 }
 
 export interface ProductionServer {
@@ -54,10 +57,10 @@ export function copyServer (t: Teardown, clock: 'fake' | 'real'): string {
 
 /** Starts a copy, without waiting for it to listen. */
 export function runCopy (
-  t: Teardown, file: string, { redisPort, port = 0, fault }: Settings
+  t: Teardown, file: string, { redisPort, port = 0, fault, ignoresErrors }: Settings
 ): ProductionServer {
   const child = fork(file, {
-    execArgv: [],
+    execArgv: ignoresErrors === true ? ['--import', IGNORE_ERRORS] : [],
     stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     env: {
       HOST: '127.0.0.1',

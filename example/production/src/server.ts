@@ -9,13 +9,18 @@ const signal = new Promise((resolve) => process.on('SIGTERM', resolve).on('SIGIN
 void signal.then(() => app.server.listening || process.exit(0)) // the start may hang
 let isStopping = false
 
-await setUp(app)
-app.get('/ready', (_request, reply) => reply.code(isStopping ? 503 : 200).send())
-await app.ready()
-while (!await app.websock.engineReady()) {
-  app.log.warn('still waiting for the broker')
+try {
+  await setUp(app)
+  app.get('/ready', (_request, reply) => reply.code(isStopping ? 503 : 200).send())
+  await app.ready()
+  while (!await app.websock.engineReady()) {
+    app.log.warn('still waiting for the broker')
+  }
+  await app.listen({ host: HOST, port: Number(PORT) })
+} catch (error) {
+  app.log.fatal(error)
+  process.exit(1) // pm2 would keep running a process whose top-level await has failed
 }
-await app.listen({ host: HOST, port: Number(PORT) })
 
 await signal
 isStopping = true
