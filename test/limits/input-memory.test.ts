@@ -97,6 +97,27 @@ void t.test('a mutation also counts the frame that it retains', async (t) => {
   t.ok(mutations < queries * 2 / 3, `${mutations} mutations run, and ${queries} queries`)
 })
 
+void t.test('the mutations of a batch count its frame once, until the last ends', async (t) => {
+  const decodeAll = (frame: string): unknown[] => JSON.parse(frame).calls
+  const codec = { opcode: 'text', encode: JSON.stringify, decodeAll } as const
+  const { send, started, finish } = await startCalls(t, { codec, maxConcurrentCalls: 200 })
+  const sendBatch = (refs: string[]): Promise<void> => send({
+    calls: refs.map((ref) => ({ $call: 'write', ref })), padding: 'x'.repeat(8_000)
+  })
+  const buildRefs = (first: number): string[] =>
+    Array.from({ length: 50 }, (_, n) => String.fromCharCode(first + n))
+
+  const shared = buildRefs(0x100)
+  await sendBatch(shared)
+  t.equal(started(), shared.join(''))
+
+  for (const ref of shared.slice(1)) await finish(ref)
+  for (const ref of buildRefs(0x200).slice(0, 40)) await sendBatch([ref])
+  t.notOk(started().includes('\u0227'), 'frames of their own exceed the limit')
+  await finish(shared[0]!)
+  t.ok(started().includes('\u0227'), 'the shared frame has made room')
+})
+
 void t.test('a call that throws synchronously counts until its cleanups finish', async (t) => {
   const { sendEach, finish, outcomes } = await startCalls(t)
   await sendEach('abcd', { $call: 'tidyFailed' })
