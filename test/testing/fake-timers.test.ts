@@ -227,3 +227,22 @@ void t.test('a client can close after a fake date in the past is restored', asyn
   t.equal((await client.closed).code, 1000)
   t.strictSame(reasons, ['remote'])
 })
+
+void t.test('a timer that a fake clearTimeout has missed does not keep the process', async (t) => {
+  const started = mock.method(globalThis, 'setInterval')
+  const { client } = await start(t, {
+    init: (_args, ws) => ws.ok(ws.postInterval('tick', 7 * MINUTE_MS)),
+    handleIn (_message, timer, ws) {
+      timer.cancel()
+      return ws.push('cancelled')
+    },
+    handleInfo () {}
+  })
+  const timer = started.mock.calls.find((call) => call.arguments[1] === 7 * MINUTE_MS)?.result
+  t.teardown(() => timers.clearInterval(timer))
+  started.mock.restore()
+  installFakeTimers()
+  client.send('cancel')
+  await client.next()
+  t.equal(timer?.hasRef(), false)
+})
