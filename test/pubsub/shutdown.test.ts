@@ -60,6 +60,12 @@ async function start (t: Teardown, options: NodeOptions = {}) {
   await app.register(websock, { engine, ...options.websock })
   app.get('/save', () => createCaller({ save }, { server: app }).save())
   app.get('/quick', async () => 'done')
+  app.get('/snapshot', async () => {
+    app.websock.subscribe('snapshot', { handleInfo () {} })
+    const first = await app.websock.subscriptionReady('snapshot')
+    events.push('gave up')
+    return [first, await app.websock.subscriptionReady('snapshot')]
+  })
   app.get('/detach', ({ socket }, reply) => {
     reply.hijack().raw.detachSocket(socket)
     socket.end('HTTP/1.1 200 OK\r\n\r\ndone')
@@ -257,6 +263,19 @@ test('the engine runs for as long as the server serves requests', async (t, cloc
   await client.write('\r\n').until(({ status }) => status > 0)
   await closed
   t.strictSame(events, ['preClose', 'request', 'engine stopped', 'onClose'])
+})
+
+exactTest('a request that waits for the broker cannot keep the app open', async (t, clock) => {
+  const { app, network, events, get } = await start(t, SERVING)
+  network.goDown()
+  const response = get('/snapshot')
+  await once(app.server, 'request')
+  const serverClosed = once(app.server, 'close')
+  void app.close()
+  t.equal(await clock.runUntil(() => events.includes('gave up')), 30_000)
+  t.equal(await response, '[false,false]')
+  await serverClosed
+  await clock.runUntil(() => events.includes('onClose'))
 })
 
 void t.test('the engine stops if a serving app never closes its server', async (t) => {
