@@ -19,7 +19,7 @@ const SUPPORTED_LIBRARY = /^lib\.es(5|201\d|202[01])\.(?!intl|sharedmemory)/
 const SUPPORTED = [
   'AbortController', 'AbortController.abort', 'AbortController.signal',
   'AbortSignal.aborted', 'AbortSignal.addEventListener', 'AbortSignal.removeEventListener',
-  'console', 'Console.warn', 'ErrorOptions.cause',
+  'AbortSignal.onabort', 'atob', 'console', 'Console.warn', 'ErrorOptions.cause',
   'fetch', 'Body.arrayBuffer', 'Body.body', 'Headers.get', 'Headers.has', 'ReadableStream.cancel',
   'RequestInit.body', 'RequestInit.credentials', 'RequestInit.headers', 'RequestInit.method',
   'RequestInit.redirect', 'RequestInit.signal',
