@@ -32,6 +32,17 @@ void t.test('the installed project', { skip: skipWithout('postgres') }, async (t
     t.match(await runShell(project.folder, findCodeBlock(PAGE, '--test')), /\bpass 1\n/)
   })
 
+  await t.test('does not start with a secret that comes too late for writeOnce', async (t) => {
+    const script = `
+      import Fastify from "fastify"
+      import { setUp } from "./src/app.ts"
+      process.loadEnvFile()
+      await setUp(Fastify())
+      process.exit(0)`
+    const start = runShell(project.folder, `node --eval '${script}' 2>&1`)
+    await t.rejects(start, /ZodError.+JWT_SECRET/s)
+  })
+
   await t.test('follows the four steps', async (t) => {
     await project.postgres.query('TRUNCATE lists RESTART IDENTITY CASCADE')
     const [first, second] = await Promise.all([startNode(t, project), startNode(t, project)])

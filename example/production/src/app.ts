@@ -8,9 +8,11 @@ import { z } from 'zod'
 import { route } from './route.ts'
 
 const Environment = z.object({ DATABASE_URL: z.string(), JWT_SECRET: z.string().min(32) })
+// A variable that is set later does not count, because `write-once.ts` has read its secret by now.
+const variables = { ...process.env }
 
 export async function setUp (app: FastifyInstance): Promise<void> {
-  const { DATABASE_URL, JWT_SECRET } = Environment.parse(process.env)
+  const { DATABASE_URL, JWT_SECRET } = Environment.parse(variables)
 
   app.setValidatorCompiler(validatorCompiler)
   app.setSerializerCompiler(serializerCompiler)

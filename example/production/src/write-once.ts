@@ -4,7 +4,7 @@ import type { PoolClient } from 'pg'
 import type { State } from './procedure.ts'
 
 export const writeOnce = createWriteOnce<Call<State>, PoolClient>({
-  // All nodes need the same one, so `setUp` requires it. A test of one procedure may go without.
+  // The app does not start without it. The random one is only for a test of a single procedure.
   secret: process.env['JWT_SECRET'] ?? crypto.randomUUID(),
   user: (call) => call.state.user,
   transaction: (work, call) => call.server.pg.transact(work)
