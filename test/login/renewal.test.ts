@@ -163,6 +163,39 @@ void t.test('a verdict after the expiry is too late, and leaves no token behind'
   t.strictSame([ends, server.results()], [[EXPIRED], { failed: 1 }])
 })
 
+const USERS: Record<string, [sub: string, role: string, result: string, after: string]> = {
+  'another user': ['bob', 'admin', 'rejected', 'ann 0'],
+  'another role': ['ann', 'owner', 'changed', 'ann 0'],
+  'the same claims': ['ann', 'admin', 'renewed', 'ann next']
+}
+
+for (const [name, [sub, role, result, after]] of Object.entries(USERS)) {
+  void t.test(`request.user changes only with the login, for a token of ${name}`, async (t) => {
+    const checked = gate()
+    const requests: any[] = []
+    const server = await startRenewing(t, {
+      async verify (_token, request) {
+        await request.jwtVerify()
+        if (requests.push(request) === 2) await checked.opened
+        return request.user
+      },
+      handler: {
+        handleIn () { server.handled.push([`${requests[0].user.sub} ${requests[0].user.jti}`]) }
+      }
+    })
+    const { client } = await logIn(server, () => server.sign(sub, 900, { role, jti: 'next' }))
+    await server.advance(UNTIL_ASKED_MS)
+    await until(() => requests.length === 2)
+    client.send({ value: 2 })
+    await until(() => server.handled.length === 2)
+    checked.open()
+    await until(() => server.results()[result] === 1)
+    client.send({ value: 3 })
+    await until(() => server.handled.length === 3)
+    t.strictSame(server.handled.flat(), ['ann 0', 'ann 0', after])
+  })
+}
+
 class Role {
   readonly #name: string
   constructor (name: string) { this.#name = name }
