@@ -280,6 +280,32 @@ void t.test('a plain client renews with one frame, and only when it is asked', a
   t.strictSame([checked, server.results(), server.handled], [['a', 'asked'], { renewed: 1 }, []])
 })
 
+void t.test('a token is not checked while the close waits for a write', async (t) => {
+  const saved = gate()
+  let isSaving = false
+  const checked: string[] = []
+  const server = await startRenewing(t, {
+    verify: (token) => checked.push(token) && claimsOf('ann', LIFE_SECONDS),
+    handler: {
+      handleIn () {
+        isSaving = true
+        return saved.opened
+      }
+    }
+  })
+  const { client, nextReceipt, prefix } = await openPlain(t, server, 'first')
+  client.send({ value: 1 })
+  await until(() => isSaving)
+  await server.advance(LIFE_SECONDS * 1000)
+  await nextReceipt()
+  t.equal((await nextReceipt()).pause, true)
+  client.send(`${prefix}+late`)
+  client.send(prefix)
+  t.equal((await nextReceipt()).read, 3)
+  saved.open()
+  t.strictSame([checked, server.results()], [['first'], { unanswered: 1 }])
+})
+
 void t.test('an empty token does not reach verify, which might then read a cookie', async (t) => {
   const server = await startRenewing(t, { verify: () => claimsOf('ann', LIFE_SECONDS) })
   const { client, prefix } = await openPlain(t, server)
