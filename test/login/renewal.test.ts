@@ -1,4 +1,5 @@
 // `renewForMs` with the real client and with a plain one. The timers are those of `drive`.
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { decode, encode } from '@msgpack/msgpack'
 import { jwtVerify } from 'jose'
 import jsonwebtoken from 'jsonwebtoken'
@@ -195,6 +196,28 @@ for (const [name, [sub, role, result, after]] of Object.entries(USERS)) {
     t.strictSame(server.handled.flat(), ['ann 0', 'ann 0', after])
   })
 }
+
+void t.test('a verify that has read an outdated request.user renews nothing', async (t) => {
+  // Like the client of a session store, it calls back in a context of its own.
+  const inStore = AsyncLocalStorage.snapshot()
+  const requests: any[] = []
+  const server = await startRenewing(t, {
+    verify: (token, request) => inStore(() => {
+      const { sub, exp } = request.server.jwt.verify(token)
+      requests.push(request)
+      request.user = { id: sub }
+      return { sub: request.user.id, exp }
+    })
+  })
+  const { ends } = await logIn(server, () => server.sign('bob', 900))
+  await server.advance(UNTIL_ASKED_MS)
+  await until(() => Object.keys(server.results()).length > 0)
+  t.strictSame([server.results(), requests[0].user], [{ failed: 1 }, { id: 'ann' }])
+  t.match(problemsOf(server), [/`request.user` was assigned and then read outside/])
+  await server.advance(UNTIL_EXPIRED_MS)
+  await until(() => ends.length > 0)
+  t.equal(ends[0], EXPIRED)
+})
 
 class Role {
   readonly #name: string

@@ -8,10 +8,16 @@ const checks = new AsyncLocalStorage<symbol>()
  * any valid token. Only that callback reads it, because other callbacks run before the verdict.
  */
 export class PendingUser {
+  /**
+   * Whether the user was assigned, and later read, outside the callback's context. That may have
+   * been the callback, whose claims would then name the old user for another user's token.
+   */
+  mayHaveMisled = false
   readonly #id = Symbol('renewal')
   readonly #request: object | undefined
   readonly #accepted: PropertyDescriptor | undefined
   #user: unknown
+  #wasAssignedOutside = false
 
   constructor (request: object | undefined) {
     const accepted = request && Object.getOwnPropertyDescriptor(request, 'user')
@@ -20,9 +26,8 @@ export class PendingUser {
     this.#accepted = accepted
     this.#user = accepted.value
     Object.defineProperty(request, 'user', {
-      get: (): unknown => checks.getStore() === this.#id ? this.#user : accepted.value,
-      // In any context, because a verifier with callbacks can lose its own.
-      set: (user: unknown) => { this.#user = user }
+      get: () => this.#read(),
+      set: (user: unknown) => this.#assign(user)
     })
   }
 
@@ -34,5 +39,17 @@ export class PendingUser {
     if (this.#request === undefined) return
     const value: unknown = isAccepted ? this.#user : this.#accepted?.value
     Object.defineProperty(this.#request, 'user', { ...this.#accepted, value })
+  }
+
+  #read (): unknown {
+    if (checks.getStore() === this.#id) return this.#user
+    this.mayHaveMisled ||= this.#wasAssignedOutside
+    return this.#accepted?.value
+  }
+
+  /** Holds it back in any context, because a verifier with callbacks can lose its own. */
+  #assign (user: unknown): void {
+    this.#user = user
+    this.#wasAssignedOutside ||= checks.getStore() !== this.#id
   }
 }
