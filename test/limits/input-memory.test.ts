@@ -118,6 +118,18 @@ void t.test('the mutations of a batch count its frame once, until the last ends'
   t.ok(started().includes('\u0227'), 'the shared frame has made room')
 })
 
+void t.test('a mutation of a batch retains no parsed field but its input', async (t) => {
+  const decodeAll = (frame: string): unknown[] => [JSON.parse(frame)]
+  const codec = { opcode: 'text', encode: JSON.stringify, decodeAll } as const
+  const { send, started } = await startCalls(t, { codec, maxMessageBytes: MIB })
+  const padding = Array.from({ length: 50_000 }, () => ({}))
+  const bytes = await retainedBy(async () => {
+    for (const ref of 'abcdef') await send({ $call: 'write', ref, padding })
+  })
+  t.equal(started(), 'abcdef')
+  t.ok(bytes < 6 * MIB, `${bytes} bytes`)
+})
+
 void t.test('a call that throws synchronously counts until its cleanups finish', async (t) => {
   const { sendEach, finish, outcomes } = await startCalls(t)
   await sendEach('abcd', { $call: 'tidyFailed' })
