@@ -35,8 +35,9 @@ void t.test('the installed project', { skip: skipWithout('postgres') }, async (t
   await t.test('does not start with a secret that comes too late for writeOnce', async (t) => {
     const script = `
       import Fastify from "fastify"
-      import { setUp } from "./src/app.ts"
+      import "./src/write-once.ts"
       process.loadEnvFile()
+      const { setUp } = await import("./src/app.ts")
       await setUp(Fastify())
       process.exit(0)`
     const start = runShell(project.folder, `node --eval '${script}' 2>&1`)

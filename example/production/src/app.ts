@@ -6,13 +6,13 @@ import websock from 'fastify-websock'
 import { postgresEngine } from 'fastify-websock/postgres'
 import { z } from 'zod'
 import { route } from './route.ts'
+import { secret } from './write-once.ts'
 
 const Environment = z.object({ DATABASE_URL: z.string(), JWT_SECRET: z.string().min(32) })
-// A variable that is set later does not count, because `write-once.ts` has read its secret by now.
-const variables = { ...process.env }
 
 export async function setUp (app: FastifyInstance): Promise<void> {
-  const { DATABASE_URL, JWT_SECRET } = Environment.parse(variables)
+  // A secret that was set after `write-once.ts` had loaded does not count.
+  const { DATABASE_URL, JWT_SECRET } = Environment.parse({ ...process.env, JWT_SECRET: secret })
 
   app.setValidatorCompiler(validatorCompiler)
   app.setSerializerCompiler(serializerCompiler)
