@@ -70,7 +70,7 @@ void t.test('an edit that was queued offline never reaches another document', as
 })
 
 void t.test('the server sends the receipts that the wire protocol shows', async (t) => {
-  const lines = findCodeBlock('docs/reference/wire-protocol.md', TOKEN).trimEnd().split('\n')
+  const lines = findCodeBlock('docs/reference/wire-protocol.md', '"scan"').trimEnd().split('\n')
   const framesOf = (arrow: string): string[] =>
     lines.filter((line) => line.startsWith(arrow)).map((line) => line.slice(2))
   const { url } = await startRecorder(t, ({ scan }) => scan === 2)
