@@ -197,6 +197,27 @@ for (const [name, [sub, role, result, after]] of Object.entries(USERS)) {
   })
 }
 
+void t.test('a jwtVerify that outlasts its failed renewal changes no user', async (t) => {
+  const keyFound = gate()
+  const requests: any[] = []
+  const server = await startRenewing(t, {
+    async verify (token, request) {
+      if (requests.push(request) === 1) return request.jwtVerify()
+      const claims = request.server.jwt.verify(token)
+      void keyFound.opened.then(() => { request.user = claims })
+      throw new Error('the denylist is unavailable')
+    }
+  })
+  await logIn(server, () => server.sign('bob', 900))
+  await server.advance(UNTIL_ASKED_MS)
+  await until(() => server.results().failed === 1)
+  keyFound.open()
+  await keyFound.opened
+  t.equal(requests[0].user.sub, 'ann')
+  requests[0].user = { sub: 'assigned by the app' }
+  t.equal(requests[0].user.sub, 'assigned by the app')
+})
+
 void t.test('a verify that has read an outdated request.user renews nothing', async (t) => {
   // Like the client of a session store, it calls back in a context of its own.
   const inStore = AsyncLocalStorage.snapshot()

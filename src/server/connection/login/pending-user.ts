@@ -15,16 +15,14 @@ export class PendingUser {
   mayHaveMisled = false
   readonly #id = Symbol('renewal')
   readonly #request: object | undefined
-  readonly #accepted: PropertyDescriptor | undefined
+  #accepted: unknown
   #user: unknown
   #wasAssignedOutside = false
 
-  constructor (request: object | undefined) {
-    const accepted = request && Object.getOwnPropertyDescriptor(request, 'user')
-    if (accepted?.writable !== true || accepted.configurable !== true) return
+  constructor (request: { user?: unknown } | undefined) {
+    if (request === undefined || !isReplaceable(request)) return
     this.#request = request
-    this.#accepted = accepted
-    this.#user = accepted.value
+    this.#accepted = this.#user = request.user
     Object.defineProperty(request, 'user', {
       get: () => this.#read(),
       set: (user: unknown) => this.#assign(user)
@@ -34,17 +32,24 @@ export class PendingUser {
   /** Runs the code that may read the pending user. */
   showTo<Value> (check: () => Value): Value { return checks.run(this.#id, check) }
 
-  /** Makes `request.user` an ordinary property again. */
+  /** Applies or discards the pending user. */
   settle (isAccepted: boolean): void {
     if (this.#request === undefined) return
-    const value: unknown = isAccepted ? this.#user : this.#accepted?.value
-    Object.defineProperty(this.#request, 'user', { ...this.#accepted, value })
+    if (isAccepted) {
+      Object.defineProperty(this.#request, 'user', { value: this.#user, writable: true })
+      return
+    }
+    // The callback can fail before its `jwtVerify` has finished, as in a `Promise.all`.
+    Object.defineProperty(this.#request, 'user', {
+      get: () => this.#accepted,
+      set: (user: unknown) => { if (checks.getStore() !== this.#id) this.#accepted = user }
+    })
   }
 
   #read (): unknown {
     if (checks.getStore() === this.#id) return this.#user
     this.mayHaveMisled ||= this.#wasAssignedOutside
-    return this.#accepted?.value
+    return this.#accepted
   }
 
   /** Holds it back in any context, because a verifier with callbacks can lose its own. */
@@ -52,4 +57,10 @@ export class PendingUser {
     this.#user = user
     this.#wasAssignedOutside ||= checks.getStore() !== this.#id
   }
+}
+
+/** True if `user` is an assigned value, or the accessor that a failed renewal has left. */
+function isReplaceable (request: object): boolean {
+  const { configurable, writable, set } = Object.getOwnPropertyDescriptor(request, 'user') ?? {}
+  return configurable === true && (writable === true || set !== undefined)
 }
