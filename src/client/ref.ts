@@ -1,7 +1,5 @@
+import { REF_DIGITS } from '../wire/procedure.ts'
 import { environment } from './environment.ts'
-
-/** Few enough for a safe integer, so a server that parses the ref as a number echoes it intact. */
-const REF_DIGITS = 15
 
 /**
  * Creates the ref (correlation id) of a request. It is random rather than counted, because servers

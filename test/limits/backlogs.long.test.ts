@@ -9,7 +9,9 @@ const TEXT = 'x'.repeat(30_000)
 
 const KINDS: Record<string, (ref: number, input: string) => unknown> = {
   messages: (_ref, input) => input,
-  'concurrent mutations': (ref, input) => ({ $call: 'save', ref, input })
+  // Such a call also retains its frame, so half of the text takes the same room.
+  'concurrent mutations': (ref, input) =>
+    ({ $call: 'save', ref, input: input.slice(input.length / 2) })
 }
 
 const ADDRESSES = { early: '192.0.2.1', flooding: '192.0.2.2', late: '2001:db8::3' }

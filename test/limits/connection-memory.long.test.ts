@@ -52,7 +52,10 @@ for (const compress of [false, true]) {
     })
     const { peer, websock } = await start(t, { save }, { options: { compress } })
     const rows = Array.from({ length: 20_000 }, (_, id) => ({ id, name: `row ${id}`, tags: [] }))
-    for (let ref = 0; ref < 20; ref++) peer.call('save', ref, rows)
+    for (let n = 0; n < 20; n++) {
+      // As the library's client sends it.
+      peer.send({ $call: 'save', ref: String(1e14 + n), sequence: `a:${n}`, input: rows })
+    }
     // Seven of them exceed the limit.
     await until(() => (websock.stats().routes['/']?.messagesReceived ?? 0) > 7)
     stored.open()

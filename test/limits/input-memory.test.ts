@@ -97,6 +97,22 @@ void t.test('a mutation also counts the frame that it retains', async (t) => {
   t.ok(mutations < queries * 2 / 3, `${mutations} mutations run, and ${queries} queries`)
 })
 
+void t.test("a mutation with a random ref of the library's client retains no frame", async (t) => {
+  const input = 'x'.repeat(9_000)
+  const countStarted = async (call: object): Promise<number> => {
+    const { send, started } = await startCalls(t, { maxConcurrentCalls: 100 })
+    for (let n = 0; n < 40; n++) {
+      const ref = String(1e14 + n)
+      await send({ ref, sequence: `a:${n}`, input, ...call, ...'key' in call && { key: ref } })
+    }
+    return started().length / 15
+  }
+  const queries = await countStarted({ $call: 'read' })
+  t.equal(await countStarted({ $call: 'write' }), queries)
+  t.ok(await countStarted({ $call: 'write', key: true }) < queries * 2 / 3, 'unless it has a key')
+  t.ok(await countStarted({ $call: 'write', sequence: undefined }) < queries * 2 / 3)
+})
+
 void t.test('the mutations of a batch count its frame once, until the last ends', async (t) => {
   const decodeAll = (frame: string): unknown[] => JSON.parse(frame).calls
   const codec = { opcode: 'text', encode: JSON.stringify, decodeAll } as const

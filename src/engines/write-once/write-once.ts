@@ -77,7 +77,8 @@ interface Attempt {
   readonly call: Call
   readonly key: CallKey
   readonly target: string | null
-  readonly digest: InputDigest
+  /** Undefined if no other call can have its ref. */
+  readonly digest: InputDigest | undefined
 }
 
 const HOUR_MS = 3_600_000
@@ -164,8 +165,8 @@ class Writer<Db> {
     }
 
     const key = { owner: String(user), path: call.path, ref: call.ref }
-    const input = (call as WithSentInput)[READ_SENT_INPUT]()
-    return { call, key, target, digest: this.#hasher.digest(key, input) }
+    const sent = (call as WithSentInput)[READ_SENT_INPUT]()
+    return { call, key, target, digest: sent && this.#hasher.digest(key, sent.input) }
   }
 
   async #transact (call: Call, work: (sql: Sql, db: Db) => Promise<string>): Promise<string> {
@@ -203,7 +204,7 @@ class Writer<Db> {
   #checkRetry ({ call, digest }: Attempt, outcome: string): void {
     checkUse(outcome !== 'null', 'an earlier attempt has committed in the middle of its write')
     const first = decodeOutcome(outcome).digest
-    if (first === undefined) return
+    if (first === undefined || digest === undefined) return
     if (first.keyId !== digest.keyId) {
       this.#warnOnce(call, 'writeOnce cannot compare the input of a retry: the first attempt ' +
         'had another `secret`. Give all nodes the same one')
