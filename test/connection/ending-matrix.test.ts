@@ -104,7 +104,9 @@ function combine (first: Cause, second: Cause): Cause {
   if (second.isPlan === true || second.needsOpen === true) return first
   const isByClient = second.needsInput === true || second.reason === 'timeout'
   const endsSocket = second.endsInput === true && isByClient && !second.replies
-  return { ...first, replies: undefined, code: endsSocket ? second.code : first.code }
+  // No final receipt can hand the queue back to a client that has left.
+  const queue = second.reason === 'remote' && second.needsInput === true ? 'handled' : 'dropped'
+  return { ...first, queue, replies: undefined, code: endsSocket ? second.code : first.code }
 }
 
 async function start (t: Test, clock: FrozenClock, inOrder: Cause[], hasReceipts: boolean) {

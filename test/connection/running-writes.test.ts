@@ -13,6 +13,7 @@ import { ON_OPEN_TOKEN, pause, receipt, TOKEN } from './shutdown-helpers.ts'
 
 const EXPIRED = 'close 3000 expired'
 const PAID = 'text {"$reply":1,"result":"paid"}'
+const LATE = /dropped after an expiry/
 const withRef = (write: unknown, ref: number) =>
   typeof write === 'object' ? { ...write, ref } : write
 const hang = () => new Promise<never>(() => {})
@@ -114,14 +115,17 @@ test('an info that runs beside the write sends nothing, and delays nothing', asy
   }
 })
 
-test('a mutation that waits for a slot does not start after an expiry', async (t, clock) => {
-  const options = { maxConcurrentCalls: 1 }
-  const { send, expire, frames, events } = await start(t, clock, { options })
-  await send(...[1, 2].map((ref) => ({ $call: 'payBeside', ref, input: 1_000 })))
-  await expire()
-  await clock.runUntil(() => events.includes('terminate normal'))
-  t.strictSame([frames(), events], [[PAID, EXPIRED], ['paid', 'terminate normal']])
-})
+for (const token of [undefined, TOKEN]) {
+  test(`a mutation that waits for a slot is answered (${token ?? 'plain'})`, async (t, clock) => {
+    const options = { maxConcurrentCalls: 1 }
+    const { send, expire, messages, events } = await start(t, clock, { options, token })
+    await send(...[2, 1].map((ref) => ({ $call: 'payBeside', ref, input: 1_000 })))
+    await expire()
+    await clock.runUntil(() => events.includes('terminate normal'))
+    t.strictSame(messages().slice(1), [PAID, EXPIRED])
+    t.strictSame(events, ['paid', 'paid', 'terminate normal'])
+  })
+}
 
 test('an expiry pauses a client with receipts, and hands back its queue', async (t, clock) => {
   const { send, expire, frames, events } = await start(t, clock, { token: TOKEN })
@@ -335,19 +339,131 @@ test('a dead client frees its slot while an expiry waits for its write', async (
   t.ok(await clock.runUntil(() => client.isDestroyed) <= 7_000)
 })
 
-for (const exit of ['a reset', 'a FIN']) {
-  test(`an expiry counts the messages that it cannot hand back after ${exit}`, async (t, clock) => {
-    const { client, send, expire, events, countUnhandled } =
-      await start(t, clock, { token: TOKEN })
-    await send(1_000, 1)
+type Client = Awaited<ReturnType<typeof connectManually>>
+
+const EXITS: Record<string, (client: Client) => unknown> = {
+  'a reset': (client) => client.reset(),
+  'a FIN': (client) => client.socket.end(),
+  'a close frame': (client) => client.send(closeFrame(1001)).then(() => client.socket.end()),
+  'a goodbye': (client) => client.send(text(`${TOKEN} 1000 bye`))
+}
+
+for (const [kind, [write]] of Object.entries(WRITES)) {
+  for (const [exit, leave] of Object.entries(EXITS)) {
+    test(`the queue behind ${kind} outlasts an expiry and then ${exit}`, async (t, clock) => {
+      const { client, send, expire, events, warnings, countUnhandled } =
+        await start(t, clock, { token: TOKEN, handler: { guard: () => pause(100) } })
+      await send(write(2_000), 1, 1)
+      await clock.advance(150)
+      await expire()
+      await send(1)
+      await clock.advance(500)
+      t.strictSame(events, [], 'nothing starts while the client may still resend it')
+      await leave(client)
+      await clock.runUntil(() => events.includes('terminate normal'))
+      client.reset()
+      t.strictSame(events, ['paid', 'paid', 'paid', 'terminate normal'])
+      t.equal(await countUnhandled(), 1)
+      t.match(warnings(), [LATE])
+    })
+  }
+}
+
+test('a goodbye during the wait is answered with what was handled', async (t, clock) => {
+  const { client, send, expire, frames, events } = await start(t, clock, { token: TOKEN })
+  await send(1_000, 1)
+  await expire()
+  await send(1)
+  await client.send(text(`${TOKEN} 1000 bye`))
+  await clock.runUntil(() => events.includes('terminate normal'))
+  await turns()
+  t.strictSame(frames().slice(2), [receipt(TOKEN, { done: 2, begun: 2 }), 'close 1000 bye'])
+})
+
+for (const hasLeft of [false, true]) {
+  test(`a call in validation runs only if its client leaves: ${hasLeft}`, async (t, clock) => {
+    const { client, send, expire, events } = await start(t, clock, { token: TOKEN })
+    await send({ $call: 'payBeside', ref: 1, input: 2_000 }, { $call: 'vet', ref: 2, input: 1 })
     await expire()
-    await send(1)
-    if (exit === 'a FIN') client.socket.end()
-    else client.reset()
+    await clock.advance(500)
+    t.strictSame(events, [])
+    if (hasLeft) client.reset()
     await clock.runUntil(() => events.includes('terminate normal'))
-    t.equal(await countUnhandled(), 2)
+    t.strictSame(events, [...Array(hasLeft ? 2 : 1).fill('paid'), 'terminate normal'])
   })
 }
+
+test('the queue behind the mutation of a plain client is handled', async (t, clock) => {
+  const { client, send, expire, frames, events, warnings, countUnhandled } = await start(t, clock)
+  const pay = { $call: 'pay', ref: 1, input: 1_000 }
+  await send(pay, 1_000, { $call: 'search', ref: 2 }, pay)
+  await expire()
+  await send(1)
+  await clock.runUntil(() => events.includes('terminate normal'))
+  await turns()
+  t.strictSame(frames(), [PAID, 'text "paid"', PAID, EXPIRED])
+  t.strictSame(events, ['paid', 'paid', 'paid', 'terminate normal'])
+  client.reset()
+  t.equal(await countUnhandled(), 1)
+  t.match(warnings(), [LATE])
+})
+
+const BANS: Record<string, (ws: any, app: any) => unknown> = {
+  'a revocation': (_ws, app) => app.websock.revoke('user'),
+  'a kick': (ws) => ws.ref.close(4403),
+  'ws.close': (ws) => ws.close(4403)
+}
+
+for (const token of [undefined, TOKEN]) {
+  for (const [name, ban] of Object.entries(BANS)) {
+    test(`${name} drops the queue during the wait (${token ?? 'plain'})`, async (t, clock) => {
+      const { app, ws, client, send, expire, events } = await start(t, clock, { token })
+      await ws.revokeOn('user')
+      await send({ $call: 'pay', ref: 1, input: 1_000 }, 1)
+      await expire()
+      ban(ws, app)
+      client.reset()
+      await clock.runUntil(() => events.includes('terminate normal'))
+      t.strictSame(events, ['paid', 'terminate normal'])
+    })
+  }
+}
+
+test('an expiry warns of a message that crosses its close frame', async (t, clock) => {
+  const { client, send, expire, warnings, countUnhandled } = await start(t, clock)
+  await expire()
+  await send(1)
+  client.reset()
+  t.equal(await countUnhandled(), 1)
+  t.match(warnings(), [LATE])
+})
+
+test('a queue that outlasts the wait counts towards the reserve', async (t, clock) => {
+  const { app, client, send, expire } = await start(t, clock, { token: TOKEN })
+  await send(1_000, 1)
+  await expire()
+  client.reset()
+  await turns()
+  t.ok(app.websock.stats().reserveBytes.backlogs > 0)
+})
+
+test('nothing runs behind a callback that an expiry has aborted', async (t, clock) => {
+  const handler = {
+    async handleInfo (_info: unknown, _state: unknown, { signal }: any) {
+      await once(new EventTarget(), 'never', { signal })
+    }
+  }
+  const { ws, client, send, expire, events, countUnhandled } =
+    await start(t, clock, { token: TOKEN, handler })
+  await send({ $call: 'payBeside', ref: 1, input: 1_000 })
+  ws.post('check')
+  await turns()
+  await send(1)
+  await expire()
+  client.reset()
+  await clock.runUntil(() => events.includes('terminate normal'))
+  t.strictSame([events, await countUnhandled()], [['paid', 'terminate normal'], 1])
+})
 
 // ── a stall in a drain
 
@@ -431,6 +547,8 @@ async function start (t: Test, clock: FrozenClock, spec: Spec = {}) {
     return 'paid'
   }
   const input = { type: 'integer' } as const
+  const validate = (value: unknown) => pause(100).then(() => ({ value: value as number }))
+  const slowInput = { '~standard': { version: 1, vendor: 'test', validate } } as const
   const { app, logs } = await startUntyped(t, {
     schema: { websocket: { receive: {}, send: {} } },
     websocketHandler: {
@@ -444,6 +562,7 @@ async function start (t: Test, clock: FrozenClock, spec: Spec = {}) {
       procedures: {
         pay: procedure.mutation({ input, handler: pay }),
         payBeside: procedure.mutation({ input, concurrent: true, handler: pay }),
+        vet: procedure.mutation({ input: slowInput, handler: (ms) => pay(ms as number) }),
         watch: procedure.mutation({
           async handler (_input, { signal }) { await once(new EventTarget(), 'never', { signal }) }
         }),

@@ -50,7 +50,7 @@ for (const [name, options] of Object.entries({
 }
 
 for (const [title, hasLeft, expectedWrites] of [
-  ['a waiting mutation of a connected caller does not start after the expiry', false, 1],
+  ['the waiting mutations of a connected caller outlast the expiry', false, 3],
   ['the mutations of a client that has left in time outlast the expiry', true, 3]
 ] as const) {
   void t.test(title, async (t) => {

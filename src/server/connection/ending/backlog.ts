@@ -34,6 +34,7 @@ export class Backlog implements CountedBacklog {
   readonly #connection: BacklogOwner
   readonly #onEvicted: () => void
   #isHeldCounted = false
+  #isHeldTakenBack = false
 
   constructor (connection: BacklogOwner, onEvicted: () => void) {
     this.key = connection.clientKey
@@ -45,9 +46,14 @@ export class Backlog implements CountedBacklog {
   get exists (): boolean {
     const { holdsMessage, mailbox, receipts, rejects } = this.#connection
     if (mailbox.dropped || rejects !== 'nothing') return false
-    if (holdsMessage || this.#waitingMutations > 0) return true
+    if ((holdsMessage && !this.handsBackHeld) || this.#waitingMutations > 0) return true
     if (receipts?.isHolding !== true) return mailbox.frames > 0
     return mailbox.count(({ frame }) => frame !== undefined && receipts.admits(frame)) > 0
+  }
+
+  /** Whether the message that has left the mailbox goes back to its client. */
+  get handsBackHeld (): boolean {
+    return this.#isHeldTakenBack && this.#connection.receipts?.handsBack === true
   }
 
   /** Whether `init` or `guard` has yet to accept one of the messages. */
@@ -103,11 +109,16 @@ export class Backlog implements CountedBacklog {
 
   /** Returns the message that has left the mailbox to a client with receipts, if possible. */
   handBackHeld (close: CloseFrame): void {
-    this.#isHeldCounted = this.#connection.receipts?.takeBackLatest(close) === true
+    this.#isHeldTakenBack = this.#connection.receipts?.takeBackLatest(close) === true
   }
 
   /** Counts the loss of a message that has left the mailbox, unless it is accounted for. */
-  countHeld (): void { if (!this.#isHeldCounted) this.#connection.messagesUnhandled++ }
+  countHeld (): void {
+    if (this.#isHeldCounted) return
+    const { receipts } = this.#connection
+    if (receipts !== undefined && this.handsBackHeld) receipts.messagesToHandBack++
+    else this.#connection.messagesUnhandled++
+  }
 
   /** Call it before a shutdown, or an interrupted `init`, drops the messages. */
   noteLoss (): void {

@@ -1,11 +1,16 @@
 import type { Closing } from '../../handler/ref.ts'
+import type { Log } from '../../log.ts'
 import type { ObservedConnection } from '../../telemetry/telemetry.ts'
+import type { Rejects } from '../calls.ts'
 import type { ConnectionCore } from '../core.ts'
+import { logLateMessages } from '../log.ts'
 import type { ConnectionOptions } from '../ports.ts'
 
 export type DepartureOwner = ConnectionCore & ObservedConnection & {
   readonly options: ConnectionOptions
   readonly hasState: boolean
+  readonly getLog: Log
+  readonly rejects: Rejects
   releaseRevoker (): void
 }
 
@@ -14,6 +19,8 @@ export type DepartureOwner = ConnectionCore & ObservedConnection & {
  * and out of the registry when `terminate` has settled too. `ref.replace` waits for it.
  */
 export class Departure {
+  /** Set if a deadline has closed the connection, and its client will not resend a message. */
+  warnsOfLateMessages = false
   readonly #connection: DepartureOwner
   #isSlotFree = false
   #isSocketClosed = false
@@ -90,7 +97,10 @@ export class Departure {
 
   #reportIfGone (): void {
     if (!this.#isSettled || !this.#isSocketClosed) return
-    const { telemetry, route, options } = this.#connection
+    const { getLog, messagesUnhandled, options, rejects, route, telemetry } = this.#connection
+    if (this.warnsOfLateMessages && messagesUnhandled > 0 && rejects === 'nothing') {
+      logLateMessages(getLog, messagesUnhandled)
+    }
     telemetry.connectionGone(this.#connection)
     route.onGone(options)
   }
