@@ -380,6 +380,21 @@ test('a goodbye during the wait is answered with what was handled', async (t, cl
   t.strictSame(frames().slice(2), [receipt(TOKEN, { done: 2, begun: 2 }), 'close 1000 bye'])
 })
 
+test('no receipt confirms a message whose guard has lost its question', async (t, clock) => {
+  const handler = {
+    guard: (message: unknown, _state: unknown, ws: any) =>
+      message === 2 ? ws.ask({ question: 'sure?' }).then(() => {}) : undefined
+  }
+  const { client, send, expire, frames, events } = await start(t, clock, { token: TOKEN, handler })
+  await send({ $call: 'payBeside', ref: 1, input: 1_000 }, 2, 1)
+  await expire()
+  await client.send(text(`${TOKEN} 1000 bye`))
+  await clock.runUntil(() => events.includes('terminate normal'))
+  await turns()
+  t.equal(frames().at(-2), receipt(TOKEN, { done: 3, begun: 3, failed: [2] }))
+  t.strictSame(events, ['paid', 'paid', 'terminate normal'])
+})
+
 for (const hasLeft of [false, true]) {
   test(`a call in validation runs only if its client leaves: ${hasLeft}`, async (t, clock) => {
     const { client, send, expire, events } = await start(t, clock, { token: TOKEN })
