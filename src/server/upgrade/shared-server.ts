@@ -1,6 +1,5 @@
 import type { IncomingMessage, Server } from 'node:http'
 import type { Duplex } from 'node:stream'
-import { hideLoginsOfRequests } from './credentials.ts'
 import { isWebsocketUpgrade } from './handshake.ts'
 import { wrapServerMethod, type ServerMethod } from './server-methods.ts'
 
@@ -78,7 +77,6 @@ export class SharedServer {
 
   #patch (): void {
     const server = this.#server
-    hideLoginsOfRequests()
     const restoreEmit = wrapServerMethod(server, 'emit', (emit) => {
       this.#emit = emit
       return (event, ...args) => {

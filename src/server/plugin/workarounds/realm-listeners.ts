@@ -4,16 +4,13 @@ import type { FastifyInstance } from 'fastify'
 type Subscriber = (message: unknown) => void
 
 const CHANNEL = 'fastify.initialization'
+const isMainRealm = subscribe instanceof Function
 
 /**
- * Calls `listener` with each new Fastify instance.
- *
- * Jest loads this module again for each test file, in a `vm` context (a realm) that shares Node's
- * channels. A plain subscription would keep all modules of every finished file in memory. In such a
- * context, the subscription therefore lasts only while something else refers to `listener`.
+ * Calls `listener` with each new Fastify instance. In a `vm` context, that lasts only while
+ * something else refers to `listener`.
  */
 export function watchNewInstances (listener: (instance: FastifyInstance) => unknown): void {
-  const isMainRealm = subscribe instanceof Function
   const subscriber: Subscriber = (message) => {
     const { fastify } = message as { fastify: FastifyInstance }
     // Other versions of Fastify in this process publish on this channel too.
@@ -21,11 +18,21 @@ export function watchNewInstances (listener: (instance: FastifyInstance) => unkn
     // The apps of later test files would refer to this context, and so keep it in memory.
     if (isMainRealm || !isOfAnotherContext(fastify)) listener(fastify)
   }
-  if (isMainRealm) return subscribe(CHANNEL, subscriber)
   // A variable of this module would be collected after `jest.resetModules()`.
-  Object.assign(listener, { subscriber })
-  // It never unsubscribes: doing so while the channel publishes can skip another subscriber.
-  subscribe(CHANNEL, forwardWeakly(subscriber))
+  if (!isMainRealm) Object.assign(listener, { subscriber })
+  subscribeInRealm(CHANNEL, subscriber)
+}
+
+/**
+ * Subscribes to a diagnostics channel. It never unsubscribes: doing so while the channel publishes
+ * can skip another subscriber.
+ *
+ * Jest loads this module again for each test file, in a `vm` context (a realm) that shares Node's
+ * channels. A plain subscription would keep all modules of every finished file in memory. In such a
+ * context, the subscription therefore lasts only while something else refers to `subscriber`.
+ */
+export function subscribeInRealm (channel: string, subscriber: Subscriber): void {
+  subscribe(channel, isMainRealm ? subscriber : forwardWeakly(subscriber))
 }
 
 /** True if the object was created neither in this module's realm nor in the main one. */
