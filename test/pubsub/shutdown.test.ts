@@ -327,7 +327,8 @@ void t.test('a `websocket: true` route can broadcast until its socket has closed
 })
 
 void t.test('a client of injectWS does not delay the engine', async (t) => {
-  const { app, events } = await start(t)
+  // The client never answers the close frame, and ws keeps the process alive until this timeout.
+  const { app, events } = await start(t, { websock: { closeTimeoutMs: 1000 } })
   await app.injectWS('/unported')
   await app.close()
   t.strictSame(events, ['engine stopped', 'preClose', 'onClose'])

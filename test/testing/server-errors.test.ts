@@ -132,7 +132,8 @@ void t.test('a test can still check that the client learns nothing of an error',
   const client: any = await connect(app, '/', PATIENT)
   const replyError = await client.api.read().catch((failure: unknown) => failure)
   t.notOk('cause' in replyError)
-  t.strictSame(Object.keys(replyError).sort(), ['code', 'name', 'procedure', 'statusCode'])
+  const keys = Object.keys(replyError).sort()
+  t.strictSame(keys, ['code', 'name', 'procedure', 'retried', 'statusCode'])
 
   client.send(1)
   const closed = await client.closed
