@@ -53,6 +53,16 @@ void t.test('advance renews a login until renewForMs has passed', async (t) => {
   })
 })
 
+void t.test('a token that would expire during the last reconnect is renewed', async (t) => {
+  for (const [seconds, expectedTokens] of [[61, 1], [66, 0]]) {
+    let tokens = 0
+    const getToken = (): string => `user ${600 + tokens++}`
+    await using driven = await driveWith({ token: `user ${seconds}`, getToken }, 60_000)
+    await driven.advance(60_001)
+    t.strictSame([await driven.closed, tokens], [TOO_OLD, expectedTokens], `${seconds} s`)
+  }
+})
+
 for (const [name, getToken] of Object.entries<unknown>({
   'without getToken': undefined,
   'if getToken returns null': () => null,
