@@ -182,6 +182,32 @@ for (const { ms, websock, ...wsOptions } of UNPORTED_SHUTDOWNS) {
   }
 }
 
+const SILENT_CLIENTS = [
+  { when: 'is idle', ms: 5_000 },
+  { when: 'has a closeTimeout', closeTimeout: 40_000, ms: 40_000 },
+  { when: 'may be downloading before a close', isClosing: true, ms: 30_000 }
+]
+
+for (const { when, ms, isClosing, ...wsOptions } of SILENT_CLIENTS) {
+  test(`a shutdown waits ${ms} ms for an unported socket that ${when}`, async (t, clock) => {
+    let socket: Socket | undefined
+    const { app, port } = await startServer(t, (app) => {
+      Object.assign(app.websocketServer.options, wsOptions)
+      app.get('/', { websocket: true }, (websocket, request) => {
+        socket = request.raw.socket
+        if (isClosing) websocket.close(1000)
+      })
+    })
+    await openRaw(t, port)
+    await until(() => socket !== undefined)
+    void app.close()
+    await clock.advance(ms - 1)
+    t.equal(socket?.destroyed, false)
+    await clock.advance(1)
+    t.equal(socket?.destroyed, true)
+  })
+}
+
 /** Connects a client that does not answer the close frame of a `websocket: true` route. */
 async function startUnported (t: Test, websock: { closeTimeoutMs?: number }) {
   let socket!: Socket
