@@ -102,6 +102,8 @@ class User {
     this.#library = library
     this.#report = report
     this.#client = library.connect(`${url}/${name}`, {
+      // The default has changed: see "Check `giveUp: { attempts }`" in the changelog.
+      maxWaitMs: 30_000,
       WebSocket: class extends WebSocket {
         constructor (address: string | URL) {
           super(address)
