@@ -218,6 +218,67 @@ void t.test('a jwtVerify that outlasts its failed renewal changes no user', asyn
   t.equal(requests[0].user.sub, 'assigned by the app')
 })
 
+void t.test('a failed renewal changes no user during or after a later one', async (t) => {
+  const [duringNext, afterNext, nextChecked] = [gate(), gate(), gate()]
+  const requests: any[] = []
+  const server = await startRenewing(t, {
+    async verify (token, request) {
+      const count = requests.push(request)
+      const claims = request.server.jwt.verify(token)
+      if (count === 2) {
+        for (const { opened } of [duringNext, afterNext]) {
+          void opened.then(() => { request.user = claims })
+        }
+        throw new Error('the denylist is unavailable')
+      }
+      request.user = claims
+      if (count === 3) await nextChecked.opened
+      return claims
+    },
+    handler: {
+      async handleIn ({ token }: any, _state: unknown, ws: any) {
+        if (token !== undefined) await ws.reauthenticate(() => claimsOf('ann', LIFE_SECONDS))
+        server.handled.push([])
+      }
+    }
+  })
+  const users = ['bob', 'ann']
+  const { client } = await logIn(server, () => server.sign(users.shift()!, 900))
+  await server.advance(UNTIL_ASKED_MS)
+  await until(() => server.results().failed === 1)
+  client.send({ token: 'own' })
+  await until(() => server.handled.length === 2)
+  await server.advance(UNTIL_ASKED_MS)
+  await until(() => requests.length === 3)
+
+  duringNext.open()
+  await turns()
+  nextChecked.open()
+  await until(() => server.results().renewed === 1)
+  afterNext.open()
+  await turns()
+  t.equal(requests[0].user.sub, 'ann')
+})
+
+void t.test("a renewal keeps the app's own accessor for request.user", async (t) => {
+  const assigned: string[] = []
+  const requests: any[] = []
+  const server = await startRenewing(t, {
+    verify (_token, request) {
+      if (requests.push(request) === 1) {
+        const set = ({ jti }: { jti: string }): void => { assigned.push(jti) }
+        Object.defineProperty(request, 'user', { get: () => assigned.at(-1), set })
+      }
+      return request.jwtVerify()
+    }
+  })
+  await logIn(server)
+  await server.advance(UNTIL_ASKED_MS)
+  await until(() => server.results().renewed === 1)
+  requests[0].user = { jti: 'of the app' }
+  t.strictSame(assigned, ['0', '1', 'of the app'])
+})
+
 void t.test('a verify that has read an outdated request.user renews nothing', async (t) => {
   // Like the client of a session store, it calls back in a context of its own.
   const inStore = AsyncLocalStorage.snapshot()

@@ -1,7 +1,11 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 
+interface Request { user?: unknown }
+
 /** A symbol, so that nothing that a callback starts keeps the request alive. */
 const checks = new AsyncLocalStorage<symbol>()
+/** The ids of each request's renewals that have failed. */
+const failedChecks = new WeakMap<Request, WeakSet<symbol>>()
 
 /**
  * Holds back what a renewal's callback assigns to `request.user`, as `request.jwtVerify` does for
@@ -14,14 +18,15 @@ export class PendingUser {
    */
   mayHaveMisled = false
   readonly #id = Symbol('renewal')
-  readonly #request: object | undefined
-  #accepted: unknown
+  readonly #replaced: { request: Request, descriptor: PropertyDescriptor } | undefined
+  readonly #accepted: unknown
   #user: unknown
   #wasAssignedOutside = false
 
-  constructor (request: { user?: unknown } | undefined) {
-    if (request === undefined || !isReplaceable(request)) return
-    this.#request = request
+  constructor (request: Request | undefined) {
+    const descriptor = request && Object.getOwnPropertyDescriptor(request, 'user')
+    if (request === undefined || descriptor === undefined || !isReplaceable(descriptor)) return
+    this.#replaced = { request, descriptor }
     this.#accepted = this.#user = request.user
     Object.defineProperty(request, 'user', {
       get: () => this.#read(),
@@ -34,16 +39,11 @@ export class PendingUser {
 
   /** Applies or discards the pending user. */
   settle (isAccepted: boolean): void {
-    if (this.#request === undefined) return
-    if (isAccepted) {
-      Object.defineProperty(this.#request, 'user', { value: this.#user, writable: true })
-      return
-    }
-    // The callback can fail before its `jwtVerify` has finished, as in a `Promise.all`.
-    Object.defineProperty(this.#request, 'user', {
-      get: () => this.#accepted,
-      set: (user: unknown) => { if (checks.getStore() !== this.#id) this.#accepted = user }
-    })
+    if (this.#replaced === undefined) return
+    const { request, descriptor } = this.#replaced
+    Object.defineProperty(request, 'user', descriptor)
+    if (isAccepted) request.user = this.#user
+    else failedChecks.getOrInsertComputed(request, ignoreFailedChecks).add(this.#id)
   }
 
   #read (): unknown {
@@ -54,13 +54,32 @@ export class PendingUser {
 
   /** Holds it back in any context, because a verifier with callbacks can lose its own. */
   #assign (user: unknown): void {
+    if (this.#replaced === undefined || isInFailedCheck(this.#replaced.request)) return
     this.#user = user
     this.#wasAssignedOutside ||= checks.getStore() !== this.#id
   }
 }
 
-/** True if `user` is an assigned value, or the accessor that a failed renewal has left. */
-function isReplaceable (request: object): boolean {
-  const { configurable, writable, set } = Object.getOwnPropertyDescriptor(request, 'user') ?? {}
+function isReplaceable ({ configurable, writable, set }: PropertyDescriptor): boolean {
   return configurable === true && (writable === true || set !== undefined)
+}
+
+/**
+ * Makes `request.user` ignore the checks in the returned set. A callback can fail before its
+ * `jwtVerify` has finished, as in a `Promise.all`.
+ */
+function ignoreFailedChecks (request: Request): WeakSet<symbol> {
+  const { get, set, value } = Object.getOwnPropertyDescriptor(request, 'user') ?? {}
+  let user: unknown = value
+  const assign = set ?? ((given: unknown): void => { user = given })
+  Object.defineProperty(request, 'user', {
+    get: get ?? (() => user),
+    set: (given: unknown) => { if (!isInFailedCheck(request)) assign.call(request, given) }
+  })
+  return new WeakSet()
+}
+
+function isInFailedCheck (request: Request): boolean {
+  const id = checks.getStore()
+  return id !== undefined && failedChecks.get(request)?.has(id) === true
 }
