@@ -185,10 +185,12 @@ for (const { ms, websock, ...wsOptions } of UNPORTED_SHUTDOWNS) {
 const SILENT_CLIENTS = [
   { when: 'is idle', ms: 5_000 },
   { when: 'has a closeTimeout', closeTimeout: 40_000, ms: 40_000 },
-  { when: 'may be downloading before a close', isClosing: true, ms: 30_000 }
+  { when: 'may be downloading before a close', isClosing: true, ms: 30_000 },
+  { when: 'pings instead of closing', sends: frame(9, Buffer.alloc(0)), ms: 30_000 },
+  { when: 'sends instead of closing', sends: text('more'), ms: 30_000 }
 ]
 
-for (const { when, ms, isClosing, ...wsOptions } of SILENT_CLIENTS) {
+for (const { when, ms, isClosing, sends, ...wsOptions } of SILENT_CLIENTS) {
   test(`a shutdown waits ${ms} ms for an unported socket that ${when}`, async (t, clock) => {
     let socket: Socket | undefined
     const { app, port } = await startServer(t, (app) => {
@@ -198,9 +200,15 @@ for (const { when, ms, isClosing, ...wsOptions } of SILENT_CLIENTS) {
         if (isClosing) websocket.close(1000)
       })
     })
-    await openRaw(t, port)
+    const client = await openRaw(t, port)
     await until(() => socket !== undefined)
     void app.close()
+    if (sends !== undefined) {
+      await wireUntilClose(client)
+      const { bytesRead } = socket!
+      client.write(sends)
+      await until(() => socket!.bytesRead > bytesRead)
+    }
     await clock.advance(ms - 1)
     t.equal(socket?.destroyed, false)
     await clock.advance(1)

@@ -3,6 +3,7 @@ import type { ResolvedOptions } from '../../options/options.ts'
 
 /** The default of the `closeTimeout` of ws. */
 const DEFAULT_CLOSE_TIMEOUT_MS = 30_000
+const CLIENT_EVENTS = ['message', 'ping', 'pong'] as const
 
 /**
  * Closes the sockets of `websocket: true` routes, within the `closeTimeout` of their server. Its
@@ -15,10 +16,13 @@ export function closeUnportedSockets (
   const { closeTimeout } = websocketServer.options as { closeTimeout?: number }
   const idleTimeoutMs = closeTimeout === DEFAULT_CLOSE_TIMEOUT_MS ? closeTimeoutMs : closeTimeout
   for (const websocket of websocketServer.clients) {
-    // A socket that its route has closed may have a download in the buffers of the network.
-    const isIdle = websocket.readyState === websocket.OPEN && websocket.bufferedAmount === 0
+    // A download may be in the buffers of the network if its route has closed the socket, or if its
+    // client sends anything but the response to the close frame.
+    let isIdle = websocket.readyState === websocket.OPEN && websocket.bufferedAmount === 0
+    for (const event of CLIENT_EVENTS) websocket.once(event, () => { isIdle = false })
     websocket.close(shutdownCode)
+    setTimeout(() => { if (isIdle) websocket.terminate() }, idleTimeoutMs).unref()
     // ws starts no timer of its own for a client that has sent its FIN, and may never read.
-    setTimeout(() => websocket.terminate(), isIdle ? idleTimeoutMs : closeTimeout).unref()
+    setTimeout(() => websocket.terminate(), closeTimeout).unref()
   }
 }
