@@ -89,6 +89,20 @@ test('a connection logs no message, header or cookie at any level', async (t) =>
   t.match(server.logs.find(({ err }) => err)?.err?.message, 'https://other.example')
 })
 
+test('a message is logged as too large only if it exceeds the rate limit alone', async (t) => {
+  const server = await startRoute(t, echo, { rateLimit: { messages: 100, bytes: 1000 } })
+  const start = 'a websocket message was too large'
+  const sendUntilClosed = async (...sizes: number[]): Promise<void> => {
+    const client = await connect(t, server.url('/?websock-handover=r'))
+    for (const size of sizes) client.send('x'.repeat(size))
+    t.equal((await client.closed).reason, 'rate limit')
+  }
+  await sendUntilClosed(600, 600)
+  t.strictSame(entriesOf(server, start), [])
+  await sendUntilClosed(2000)
+  t.match(entriesOf(server, start), [{ msg: /raise `rateLimit`/, rateLimit: { bytes: 1000 } }])
+})
+
 test('a message that is too large is logged once a minute', async (t, clock) => {
   const server = await startRoute(t, echo, { maxMessageBytes: 100 })
   const start = 'a websocket message was too large'
