@@ -13,8 +13,11 @@ const FULL_CORE = 0.9
  *
  * Calls `open(row)` once and `measure(row)` once per round. A row that fails is reported in
  * `leftOut`. If the first row fails there is no baseline, so this function throws.
+ *
+ * With `isPooled`, a row's value is the mean of all its operations instead of the median of its
+ * slices, which would hide a cost that few slices have. Each slice must then report its `total`.
  */
-async function measureInTurn ({ rows, rounds, open, measure }) {
+async function measureInTurn ({ rows, rounds, open, measure, isPooled = false }) {
   const leftOut = []
   const present = []
   const attempt = async (row, action) => {
@@ -36,13 +39,14 @@ async function measureInTurn ({ rows, rounds, open, measure }) {
       if (slice !== undefined) slices.get(row).push(slice)
     }
   }
-  const baseline = slices.get(rows[0])
+  const samplesOf = (row) => isPooled ? [pool(slices.get(row))] : slices.get(row)
+  const baseline = samplesOf(rows[0])
   return {
     rows: present.map((row) => {
-      const own = slices.get(row)
+      const own = samplesOf(row)
       const ratios = own.map((slice, round) => slice.value / baseline[round].value)
       const { name, note, noise = false } = row
-      return { ...summarize(own, ratios), name, note, noise }
+      return { ...summarize(own), ratio: spread(ratios), name, note, noise }
     }),
     leftOut,
     othersCpu: median([...slices.values()].flat().map((slice) => slice.othersCpu ?? 0))
@@ -63,22 +67,28 @@ async function measureLaunches (launches, measure) {
   return {
     rows: measured[0].rows.filter(({ name }) => !leftOut.has(name)).map((row) => {
       const own = measured.map(({ rows }) => rows.find(({ name }) => name === row.name))
-      return { ...row, ...summarize(own, own.map(({ ratio }) => ratio.median)) }
+      return { ...row, ...summarize(own), ratio: spread(own.map(({ ratio }) => ratio.median)) }
     }),
     leftOut: [...leftOut.values()],
     othersCpu: median(measured.map(({ othersCpu }) => othersCpu))
   }
 }
 
+/** Merges slices whose value is a cost per operation into one. */
+function pool (slices) {
+  const sumOf = (read) => slices.reduce((sum, slice) => sum + read(slice), 0)
+  const cost = sumOf(({ value, total }) => value * total)
+  return { ...summarize(slices), value: cost / sumOf(({ total }) => total) }
+}
+
 /** Returns the medians of one row's slices or launches. */
-function summarize (measured, ratios) {
+function summarize (measured) {
   const medianOf = (read) =>
     measured.every((one) => read(one) !== undefined) ? median(measured.map(read)) : undefined
   const loadCpu = medianOf((one) => one.loadCpu)
   const serverCpu = medianOf((one) => one.serverCpu)
   const [{ latencyMicroseconds, more }] = measured
   return {
-    ratio: spread(ratios),
     value: medianOf((one) => one.value),
     latencyMicroseconds: latencyMicroseconds && {
       p50: medianOf((one) => one.latencyMicroseconds.p50),

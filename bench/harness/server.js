@@ -52,14 +52,15 @@ class Server {
   }
 
   /**
-   * Resolves when the server is idle, for example after cleaning up the last slice's connections.
+   * Resolves with its usage when the server is idle, for example after cleaning up the last slice's
+   * connections.
    */
   async waitUntilIdle () {
     const deadline = performance.now() + QUIET_TIMEOUT_MS
     for (let before = await this.usage(); performance.now() < deadline;) {
       await new Promise((resolve) => setTimeout(resolve, QUIET_STEP_MS))
       const after = await this.usage()
-      if (cpuShare(before, after) < QUIET_CPU) return
+      if (cpuShare(before, after) < QUIET_CPU) return after
       before = after
     }
     throw new Error('the server did not become idle')

@@ -5,7 +5,7 @@
  *
  * `columns` maps a key to its heading. Each line takes its figures from the measured table named by
  * `table`, and `rows` maps each column key to a row of that table. `show` is `ratio`, `value`,
- * or the key of one of the table's extra columns.
+ * or the key of one of the table's extra columns. A section's `shows` overrides it by column key.
  */
 
 const PEERS = {
@@ -34,12 +34,33 @@ const THROUGHPUT = {
     ['typed JSON, 32 in flight, async handler', 'json, pipelined', ASYNC],
     ['text echo, one message in flight', 'text, ping-pong', PEERS],
     ['text echo, 32 in flight', 'text, pipelined', PEERS],
-    ['binary echo, 16 KiB', 'binary', PEERS],
-    ['binary echo, 200 kB', 'large', PEERS],
     ['broadcast to 1,000', 'fan-out, 1000 × 1', PEERS],
     ['broadcast to 1,000, eight messages per tick', 'fan-out, 1000 × 8', PEERS],
     ['broadcast to 10,000', 'fan-out, 10000 × 1', PEERS]
   ].map(([workload, table, rows]) => ({ workload, table, rows, show: 'ratio' }))
+}
+
+const LARGE_BINARY = { ...PEERS, crossws: 'crossws', again: 'bare ws, again (A/A)', ws: 'bare ws' }
+const LARGE_JSON = { ...TYPED, again: 'ws + ajv, again (A/A)', ws: 'ws + ajv' }
+
+const LARGE_MESSAGES = {
+  title: 'CPU time of large messages relative to `ws`',
+  columns: {
+    ours: 'fastify-websock',
+    byHand: '@fastify/websocket',
+    socketIo: 'socket.io',
+    crossws: 'crossws',
+    bun: 'fastify-websock on Bun',
+    elysia: 'Elysia on Bun',
+    again: '`ws` again (A/A)',
+    ws: '`ws`, µs'
+  },
+  shows: { ws: 'value' },
+  lines: ["app's heap", 'empty heap'].flatMap((heap) => [
+    [`typed JSON, 200 kB, ${heap}`, `large-json, ${heap}`, LARGE_JSON],
+    [`binary, 16 KiB, ${heap}`, `binary, ${heap}`, LARGE_BINARY],
+    [`binary, 200 kB, ${heap}`, `large, ${heap}`, LARGE_BINARY]
+  ]).map(([workload, table, rows]) => ({ workload, table, rows, show: 'ratio' }))
 }
 
 const REQUEST_PEERS = {
@@ -173,5 +194,6 @@ const RECOVERY = {
 }
 
 module.exports = [
-  THROUGHPUT, REQUESTS, POLLING, STREAMS, JOINS, CONNECTIONS, NODES, HISTORY, RECOVERY
+  THROUGHPUT, LARGE_MESSAGES, REQUESTS, POLLING, STREAMS, JOINS, CONNECTIONS, NODES, HISTORY,
+  RECOVERY
 ]

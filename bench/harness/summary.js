@@ -5,11 +5,11 @@ const { formatFigure, formatMarkdown, formatRatio, formatShare } = require('./ta
 
 /** Returns `{ section, workload, ...cells }` for each line of the summary that was measured. */
 function buildSummary (tables) {
-  return SECTIONS.flatMap(({ title, columns, lines }) => lines.flatMap((line) => {
+  return SECTIONS.flatMap(({ title, columns, lines, shows }) => lines.flatMap((line) => {
     const rows = tables.find(({ name }) => name === line.table)?.rows ?? []
     const cells = Object.keys(columns).map((key) => {
       const row = rows.find(({ name }) => name === line.rows[key])
-      return [key, row === undefined ? '' : formatCell(row, line.show)]
+      return [key, row === undefined ? '' : formatCell(row, shows?.[key] ?? line.show)]
     })
     if (cells.every(([, text]) => text === '')) return []
     return [{ section: title, workload: line.workload, ...Object.fromEntries(cells) }]

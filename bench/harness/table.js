@@ -17,6 +17,9 @@ const WARM_UP_CONNECTIONS = 1000
  * affect less than throughput. `warmUpMs` overrides the length of the unmeasured first slice.
  * A warm-up by CPU time also lasts for at least `warmUpOperations` operations.
  * `prepare(row)` runs when the connections of a row have opened.
+ *
+ * With `hasLongCollections`, the CPU time of a slice includes a garbage collection that outlasts
+ * it, and the slices of a launch are pooled.
  */
 function measureTable (options) {
   const { launches = options.mode.launches } = options
@@ -35,6 +38,7 @@ function measureRows ({
   keepOpen = true,
   rounds = mode.rounds,
   isCpu = false,
+  hasLongCollections = false,
   sliceMs = mode.sliceMs,
   warmUpMs = Math.max(mode.firstSliceMs, sliceMs),
   warmUpOperations = 0
@@ -61,9 +65,10 @@ function measureRows ({
       const after = await server.usage()
       const serverCpu = cpuShare(before[0], after)
       const busy = busyCores(before[1], readMachineUsage())
+      const settled = hasLongCollections ? await server.waitUntilIdle() : after
       return {
         ...result,
-        value: isCpu ? cpuPerOperation(before[0], after, result) : result.value,
+        value: isCpu ? cpuPerOperation(before[0], settled, result) : result.value,
         serverCpu,
         othersCpu: busy && Math.max(0, busy - serverCpu - result.loadCpu)
       }
@@ -89,6 +94,7 @@ function measureRows ({
       return await measureInTurn({
         rows,
         rounds,
+        isPooled: hasLongCollections,
         // The unmeasured first slice lets the JIT compilers of server and load generator finish.
         open: async (row) => {
           if (!keepOpen) return runAlone(row, Math.min(connections, WARM_UP_CONNECTIONS))

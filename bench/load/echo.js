@@ -6,6 +6,7 @@ const { Slice } = require('./slice')
 /** Each client repeatedly sends a burst and waits for all of its responses. */
 async function measureEcho (clients, { count, request, response }, times) {
   const slice = new Slice()
+  let total = 0
   for (const client of clients) {
     let beganAtMs
     const send = () => {
@@ -13,6 +14,7 @@ async function measureEcho (clients, { count, request, response }, times) {
       if (beganAtMs !== undefined) client.write(request)
     }
     const onComplete = () => {
+      total += count
       slice.end(beganAtMs)
       send()
     }
@@ -20,7 +22,7 @@ async function measureEcho (clients, { count, request, response }, times) {
     send()
   }
   const { roundTripsPerSecond, latencyMicroseconds, loadCpu } = await slice.measure(times)
-  return { latencyMicroseconds, loadCpu, value: roundTripsPerSecond * count }
+  return { latencyMicroseconds, loadCpu, total, value: roundTripsPerSecond * count }
 }
 
 module.exports = { measureEcho }

@@ -2,17 +2,23 @@
 
 const { createHash } = require('node:crypto')
 const { maskedFrame, plainFrame } = require('./frames')
+const { ticketsMessage } = require('./tickets')
 
 const BINARY_BYTES = 16 * 1024
 const LARGE_BYTES = 200_000
 
 /**
- * The echoed payloads: 80 bytes of JSON, the same as a socket.io event, 16 KiB and 200 kB. `number`
- * makes the messages of a burst differ without changing their length.
+ * The echoed payloads: JSON of 80 bytes and of 200 kB, each also as a socket.io event, and binary
+ * data of 16 KiB and 200 kB. `number` makes the messages of a burst differ.
  */
 const PAYLOADS = {
   text: { opcode: 'text', build: (number) => Buffer.from(sayMessage(number)) },
   event: { opcode: 'text', build: (number) => Buffer.from(`42["m",${sayMessage(number)}]`) },
+  'large-json': { opcode: 'text', build: (number) => Buffer.from(ticketsMessage(number)) },
+  'large-event': {
+    opcode: 'text',
+    build: (number) => Buffer.from(`42["m",${ticketsMessage(number)}]`)
+  },
   binary: {
     opcode: 'binary',
     build: (number) => Buffer.alloc(BINARY_BYTES, `${100_000 + number}|`)

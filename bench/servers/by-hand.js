@@ -2,6 +2,7 @@
 
 const Ajv = require('ajv')
 const { SNAPSHOT_REQUEST, buildSnapshot, sayMessage } = require('../load/messages')
+const { buildTicketsSchema } = require('./tickets')
 const { MESSAGES_PER_TOPIC, KEPT_TOPICS, subscribeEach } = require('./topics')
 
 const TIMER_INTERVAL_MS = 1000
@@ -14,26 +15,18 @@ const TASKS_BY_HAND = {
 
   idle: () => () => {},
 
-  /** Parses, validates and serializes each message. */
-  json () {
-    const validate = new Ajv().compile({
-      type: 'object',
-      properties: { type: { const: 'say' }, id: { type: 'integer' }, text: { type: 'string' } },
-      required: ['type', 'id', 'text']
-    })
-    return (socket) => {
-      socket.on('message', (data, binary) => {
-        if (binary) return socket.close(1007)
-        let message
-        try {
-          message = JSON.parse(data.toString())
-        } catch {
-          return socket.close(1007)
-        }
-        if (!validate(message)) return socket.close(1008)
-        socket.send(JSON.stringify(message))
-      })
-    }
+  json: () => buildJsonEcho(new Ajv().compile({
+    type: 'object',
+    properties: { type: { const: 'say' }, id: { type: 'integer' }, text: { type: 'string' } },
+    required: ['type', 'id', 'text']
+  })),
+
+  /** Checks formats too, as Fastify's Ajv does. */
+  largeJson () {
+    // Loaded here, so that they are not on the heap of the other tasks.
+    const addFormats = require('ajv-formats')
+    const { Type } = require('./schemas')
+    return buildJsonEcho(addFormats(new Ajv()).compile(buildTicketsSchema(Type)))
   },
 
   fanOut () {
@@ -112,6 +105,23 @@ const TASKS_BY_HAND = {
       const timer = setInterval(() => socket.send(text), TIMER_INTERVAL_MS)
       socket.on('close', () => clearInterval(timer))
     }
+  }
+}
+
+/** Returns a listener for new sockets that parses, validates and serializes each message. */
+function buildJsonEcho (validate) {
+  return (socket) => {
+    socket.on('message', (data, binary) => {
+      if (binary) return socket.close(1007)
+      let message
+      try {
+        message = JSON.parse(data.toString())
+      } catch {
+        return socket.close(1007)
+      }
+      if (!validate(message)) return socket.close(1008)
+      socket.send(JSON.stringify(message))
+    })
   }
 }
 

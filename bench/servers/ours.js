@@ -10,6 +10,7 @@ const JOIN_TASKS = require('./ours-joins')
 const REQUEST_TASKS = require('./ours-requests')
 const { Say, Type } = require('./schemas')
 const { onRequest, querystring } = require('./set-up')
+const { buildTicketsSchema } = require('./tickets')
 const { MESSAGES_PER_TOPIC, KEPT_TOPICS, publishNumbered, subscribeEach } = require('./topics')
 
 /** This library, from the built checkout at `checkout`. */
@@ -84,6 +85,14 @@ const TASKS = {
         : (message, _state, ws) => ws.push(message)
     }
   }),
+
+  largeJson () {
+    const Tickets = buildTicketsSchema(Type)
+    return {
+      schema: { websocket: { receive: Tickets, send: Tickets } },
+      websocketHandler: { handleIn: (message, _state, ws) => ws.push(message) }
+    }
+  },
 
   setUp: () => ({
     onRequest,

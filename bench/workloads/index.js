@@ -9,7 +9,7 @@ module.exports = [
   require('./requests'),
   require('./polling'),
   require('./streams'),
-  ...require('./binary'),
+  ...require('./large-messages'),
   require('./set-up'),
   require('./idle-memory'),
   require('./timers'),

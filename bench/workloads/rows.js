@@ -3,6 +3,7 @@
 const BARE_WS = { name: 'bare ws', server: 'ws' }
 const BARE_WS_AGAIN = { ...BARE_WS, name: 'bare ws, again (A/A)', noise: true }
 const FASTIFY_WEBSOCKET = { name: '@fastify/websocket', server: 'fastify-websocket' }
+const CROSSWS = { name: 'crossws', server: 'crossws' }
 const OURS = { name: 'ours', server: 'ours' }
 const SOCKET_IO = { name: 'socket.io', server: 'socket.io', socketIo: true, payload: 'event' }
 const TRPC = { name: 'tRPC, zod', server: 'trpc' }
@@ -14,24 +15,29 @@ function rowsFor (task, rows) {
   return rows.map((row) => ({ ...row, options: { task, ...row.options } }))
 }
 
-/** Text or binary messages, echoed unchanged. */
+/** Text messages, echoed unchanged. */
 const ECHO_ROWS = rowsFor('echo', [
   BARE_WS,
   BARE_WS_AGAIN,
   FASTIFY_WEBSOCKET,
   OURS,
   { ...OURS, name: 'ours, async handler', options: { asynchronous: true } },
-  { name: 'crossws', server: 'crossws' }
+  CROSSWS
 ])
 
-const BINARY_ROWS = [...ECHO_ROWS, ...rowsFor('echo', [OURS_ON_BUN, ELYSIA])]
+const BINARY_ROWS = rowsFor('echo', [
+  BARE_WS, BARE_WS_AGAIN, FASTIFY_WEBSOCKET, OURS, CROSSWS, OURS_ON_BUN, ELYSIA
+])
+
+const WS_WITH_AJV = { ...BARE_WS, name: 'ws + ajv' }
+const FASTIFY_WEBSOCKET_WITH_AJV = { ...FASTIFY_WEBSOCKET, name: '@fastify/websocket + ajv' }
 
 /** Messages are parsed, validated and serialized. The baseline only echoes them. */
 const JSON_ROWS = [
   ...rowsFor('echo', [BARE_WS, BARE_WS_AGAIN]),
   ...rowsFor('json', [
-    { ...BARE_WS, name: 'ws + ajv' },
-    { ...FASTIFY_WEBSOCKET, name: '@fastify/websocket + ajv' },
+    WS_WITH_AJV,
+    FASTIFY_WEBSOCKET_WITH_AJV,
     OURS,
     { ...OURS, name: 'ours, async handler', options: { asynchronous: true } },
     { ...SOCKET_IO, note: 'no validation' },
@@ -40,6 +46,17 @@ const JSON_ROWS = [
     ELYSIA
   ])
 ]
+
+/** Here the baseline parses, validates and serializes too. */
+const LARGE_JSON_ROWS = rowsFor('largeJson', [
+  WS_WITH_AJV,
+  { ...WS_WITH_AJV, name: 'ws + ajv, again (A/A)', noise: true },
+  FASTIFY_WEBSOCKET_WITH_AJV,
+  OURS,
+  { ...SOCKET_IO, payload: 'large-event', options: { task: 'json' }, note: 'no validation' },
+  OURS_ON_BUN,
+  ELYSIA
+])
 
 function procedureRow (kind, schemas, options) {
   const variant = { kind, schemas }
@@ -214,7 +231,7 @@ const SET_UP_ROWS = [
   ]),
   ...rowsFor('echo', [
     { ...BARE_WS, note: 'no hook, no schema' },
-    { name: 'crossws', server: 'crossws', note: 'no hook, no schema' }
+    { ...CROSSWS, note: 'no hook, no schema' }
   ])
 ]
 
@@ -238,6 +255,7 @@ module.exports = {
   KEPT_JOIN_ROWS,
   KEPT_MEMORY_ROWS,
   KEPT_ROWS,
+  LARGE_JSON_ROWS,
   LOG_ROWS,
   PLAIN_JOIN_ROWS,
   POLLING_ROWS,
