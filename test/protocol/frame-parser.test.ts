@@ -1,12 +1,18 @@
 import { randomBytes } from 'node:crypto'
-import t from 'tap'
+import http from 'node:http'
+import type { Writable } from 'node:stream'
+import { finished } from 'node:stream/promises'
+import t, { type Test } from 'tap'
+import * as ws from 'ws'
+import { copyUnpooled } from '../../src/server/bytes.ts'
 import { deflateMessage, inflateMessage } from '../../src/server/protocol/deflate.ts'
 import { FrameParser, type FrameSink } from '../../src/server/protocol/frame-parser.ts'
 import { GrowingBuffer } from '../../src/server/protocol/growing-buffer.ts'
 import { unmask } from '../../src/server/protocol/unmask.ts'
 import type { FrameOptions } from '../helpers/frames.ts'
 import { encode } from '../helpers/fuzz.ts'
-import { FUZZ_SEED, pick, randomFrom } from '../helpers/random.ts'
+import { FUZZ_SEED, pick, randomFrom, type Random } from '../helpers/random.ts'
+import { CAMPAIGN } from '../helpers/scale.ts'
 import { VIOLATIONS } from '../hostile/violations.ts'
 
 /** A sink that records its calls. */
@@ -248,9 +254,66 @@ void t.test('GrowingBuffer never allocates more than the maximum length', async 
   t.equal(bounded.view().buffer.byteLength, 700)
 })
 
-void t.test('unmasks every length and alignment, and detects non-ASCII bytes', async (t) => {
+void t.test('a frame that spans chunks is assembled in one allocation', async (t) => {
+  for (const [opcode, chunkBytes] of [[2, 65_536], [2, 1448], [1, 65_536], [1, 16_384]] as const) {
+    const large = frame(opcode, 'x'.repeat(1_000_000), { lengthBits: 64 })
+    const sink = new RecordingSink({ maxMessageBytes: 1_000_000 })
+    t.strictSame(allocationsOf(t, split(large, chunkBytes), sink), [large.length])
+    t.equal(sink.calls.length, 1)
+  }
+})
+
+void t.test('a frame that is announced as large reserves at most twice its bytes', async (t) => {
+  const large = frame(2, Buffer.alloc(1_000_000), { lengthBits: 64 })
+  for (const received of [14, 15, 600, 5000, 70_000, 400_000]) {
+    for (const chunkBytes of [7, 1023, 1024, 65_536]) {
+      const chunks = split(large.subarray(0, received), chunkBytes)
+      const sizes = allocationsOf(t, chunks, new RecordingSink({ maxMessageBytes: 1_000_000 }))
+      t.ok(Math.max(0, ...sizes) <= Math.max(1024, received * 2), `${received} by ${chunkBytes}`)
+    }
+  }
+})
+
+void t.test('a partial frame survives the transfer of the message before it', async (t) => {
+  const payload = Buffer.alloc(9000, 'abcdefg')
+  const stream = Buffer.concat([frame(2, 'first'), frame(2, payload, { lengthBits: 16 })])
+  const sink = new RecordingSink({ maxMessageBytes: 9000 })
+  const parser = new FrameParser(sink)
+  const shared = copyUnpooled(stream.subarray(0, 5000))
+  parser.push(shared)
+  structuredClone(shared.buffer, { transfer: [shared.buffer as ArrayBuffer] })
+  parser.push(copyUnpooled(stream.subarray(5000)))
+  t.strictSame(sink.calls.slice(1), [`binary ${payload.toString('hex')}`])
+})
+
+/** Splits bytes into chunks that have their own memory, as the reads of a socket do. */
+function split (bytes: Buffer, chunkBytes: number): Buffer[] {
+  return Array.from({ length: Math.ceil(bytes.length / chunkBytes) }, (_none, i) =>
+    copyUnpooled(bytes.subarray(i * chunkBytes, (i + 1) * chunkBytes)))
+}
+
+/** Returns the sizes of the buffers that parsing the chunks allocates. */
+function allocationsOf (t: Test, chunks: readonly Buffer[], sink: FrameSink): number[] {
+  const parser = new FrameParser(sink)
+  const allocations = t.capture(Buffer, 'allocUnsafeSlow', Buffer.allocUnsafeSlow)
+  for (const chunk of chunks) parser.push(chunk)
+  const sizes = allocations().map(({ args }) => args[0] as number)
+  allocations.restore()
+  return sizes
+}
+
+void t.test('unmasks every length and alignment, and detects non-ASCII bytes', checkUnmasking)
+
+void t.test('unmasks without `http.websocketUnmask`, as on Bun and Deno', async (t) => {
+  t.intercept(http as { websocketUnmask?: unknown }, 'websocketUnmask', { value: undefined })
+  await checkUnmasking(t)
+})
+
+async function checkUnmasking (t: Test): Promise<void> {
   const key = [0x12, 0xfe, 0x80, 0x37]
-  for (const length of [0, 1, 2, 3, 4, 5, 7, 95, 96, 97, 98, 99, 125, 256, 1000, 4099, 65_535]) {
+  const lengths =
+    [0, 1, 2, 3, 4, 5, 7, 95, 96, 97, 98, 99, 125, 256, 511, 512, 513, 1000, 4099, 65_535]
+  for (const length of lengths) {
     for (let at = 0; at < 8; at++) {
       const plain = Buffer.from(Array.from({ length }, (_, i) => i % 128))
       // The bytes before and after must not change. The view does not begin where its memory
@@ -278,7 +341,7 @@ void t.test('unmasks every length and alignment, and detects non-ASCII bytes', a
       }
     }
   }
-})
+}
 
 void t.test('skipPartialData drops one message, wherever the stream is cut', async (t) => {
   const stream = Buffer.concat([
@@ -306,3 +369,55 @@ void t.test('skipPartialData drops one message, wherever the stream is cut', asy
     )
   }
 })
+
+void t.test('large messages in random chunks give the same results as with ws', async (t) => {
+  const trials = Number(process.env.DIFFERENTIAL_TRIALS ?? (CAMPAIGN ? 2000 : 100))
+  const random = randomFrom(FUZZ_SEED)
+  let rejected = 0
+  for (let trial = 0; trial < trials; trial++) {
+    const stream = Buffer.concat(Array.from({ length: 3 }, () => buildLargeMessage(random)).flat())
+    const sink = new RecordingSink({ maxMessageBytes: 1_000_000, metered: random(2) === 0 })
+    const parser = new FrameParser(sink)
+    for (let at = 0, end = 0; at < stream.length; at = end) {
+      end = at + 1 + random(pick(random, [3, 16, 1500, 4000, 65_536, 65_536]))
+      parser.push(copyUnpooled(stream.subarray(at, end)))
+    }
+    const calls = sink.calls.map((call) => /^fail \d+/.exec(call)?.[0] ?? call)
+    if (calls.join() !== (await parseWithWs(stream)).join()) t.fail(`trial ${trial} differs`)
+    if (parser.stopped) rejected++
+  }
+  t.ok(rejected > 0 && rejected < trials / 2, `${rejected} of ${trials} streams were invalid`)
+})
+
+/** Returns the frames of a message of up to 200 kB. One text in ten has a random byte in it. */
+function buildLargeMessage (random: Random): Buffer[] {
+  const opcode = 1 + random(2)
+  const pattern = pick(random, ['abcdefg', 'abcdefg', 'a é € 😀', '€', '😀.'])
+  const bytes = random(pick(random, [600, 5000, 70_000, 200_000]))
+  const payload = Buffer.from(pattern.repeat(bytes / Buffer.byteLength(pattern)))
+  if (random(10) === 0) payload[random(payload.length)] = random(256)
+  if (random(3) > 0) return [encode(random, opcode, payload)]
+  const cut = random(payload.length)
+  return [
+    encode(random, opcode, payload.subarray(0, cut), { fin: false }),
+    encode(random, 0, payload.subarray(cut))
+  ]
+}
+
+/** Returns what the parser of ws makes of a stream, in the words of a `RecordingSink`. */
+async function parseWithWs (stream: Buffer): Promise<string[]> {
+  // @types/ws lacks this export.
+  const { Receiver } = ws as unknown as { Receiver: new (options: object) => Writable }
+  const sink = new RecordingSink()
+  const receiver = new Receiver({ isServer: true }).on('message', (data: Buffer, isBinary) => {
+    if (isBinary) sink.receiveBinary(data)
+    else sink.receiveText(data.toString(), data.length)
+  })
+  try {
+    await finished(receiver.end(stream))
+  } catch (error) {
+    if ((error as { code?: string }).code !== 'WS_ERR_INVALID_UTF8') throw error
+    sink.calls.push('fail 1007')
+  }
+  return sink.calls
+}

@@ -17,6 +17,9 @@ export const RSV1 = 0x40
 /** The bit of the second header byte that marks a masked frame, as all of a client's are. */
 export const MASK_BIT = 0x80
 
+/** The other bits of the second header byte: the length of the payload, or 126 or 127. */
+export const LENGTH_BITS = 0x7f
+
 /** The first header byte of an unfragmented frame of each type: FIN and the opcode. */
 export const FIRST_BYTES = {
   text: FIN | OPCODES.text,

@@ -1,4 +1,5 @@
 const MIN_CAPACITY = 1024
+const EMPTY = Buffer.alloc(0)
 
 /**
  * Accumulates bytes that arrive in pieces. However small the pieces are, it uses at most twice the
@@ -6,14 +7,12 @@ const MIN_CAPACITY = 1024
  */
 export class GrowingBuffer {
   length = 0
-  #bytes = Buffer.alloc(0)
+  #bytes = EMPTY
 
   /** Appends a copy of `source[from, to)`. The buffer never grows beyond `maxLength`. */
   append (source: Buffer, from: number, to: number, maxLength: number): void {
     const length = this.length + to - from
-    if (length > this.#bytes.length) {
-      this.#grow(Math.min(maxLength, Math.max(MIN_CAPACITY, length * 2)))
-    }
+    this.reserve(length, maxLength)
     source.copy(this.#bytes, this.length, from, to)
     this.length = length
   }
@@ -23,7 +22,10 @@ export class GrowingBuffer {
     return this.#bytes.subarray(0, this.length)
   }
 
-  #grow (capacity: number): void {
+  /** Makes room for `length` bytes in all, which must have been received. */
+  reserve (length: number, maxLength: number): void {
+    if (length <= this.#bytes.length) return
+    const capacity = Math.min(maxLength, Math.max(MIN_CAPACITY, length * 2))
     // Unpooled, because a retained view would keep Node's whole buffer pool alive.
     const bytes = Buffer.allocUnsafeSlow(capacity)
     this.#bytes.copy(bytes, 0, 0, this.length)

@@ -1,7 +1,15 @@
+import { isAscii } from 'node:buffer'
+import http from 'node:http'
+
+/** Bun 1.5 and Deno 2.8 lack this function, and so does @types/node 26.6. */
+const runtime = http as { websocketUnmask?: (payload: Uint8Array, key: Uint8Array) => void }
+
+/** From this length on, Node's function is faster than `unmaskWordwise`, despite the call. */
+const MIN_NATIVE_BYTES = 512
 /** From this length on, unmasking 32-bit words is faster despite the cost of creating a view. */
 const MIN_WORDWISE_BYTES = 96
 
-/** Scratch space that converts four key bytes to a word in the byte order of this machine. */
+/** Scratch space for a masking key, as bytes and as a word in the byte order of this machine. */
 const maskBytes = new Uint8Array(4)
 const maskWord = new Int32Array(maskBytes.buffer)
 
@@ -9,46 +17,51 @@ const maskWord = new Int32Array(maskBytes.buffer)
  * Unmasks `bytes[from, to)` in place (RFC 6455 §5.3). Calling it again restores the masked bytes.
  * Returns true if the result is ASCII, which lets the caller skip UTF-8 validation.
  *
- * `keyAt` is the offset of the masking key. It must lie a multiple of four bytes before `from`.
+ * The four bytes of the masking key are at `key[keyAt]`, by default just before the payload.
  */
-export function unmask (bytes: Buffer, from: number, to: number, keyAt = from - 4): boolean {
-  if (to - from < MIN_WORDWISE_BYTES) return unmaskBytes(bytes, from, to, keyAt) < 0x80
+export function unmask (
+  bytes: Buffer, from: number, to: number, key = bytes, keyAt = from - 4
+): boolean {
+  if (to - from < MIN_WORDWISE_BYTES) return unmaskBytes(bytes, from, to, key, keyAt) < 0x80
+  if (to - from < MIN_NATIVE_BYTES || runtime.websocketUnmask === undefined) {
+    return unmaskWordwise(bytes, from, to, key, keyAt)
+  }
+  for (let i = 0; i < 4; i++) maskBytes[i] = key[keyAt + i] as number
+  const payload = new Uint8Array(bytes.buffer, bytes.byteOffset + from, to - from)
+  runtime.websocketUnmask(payload, maskBytes)
+  return isAscii(payload)
+}
+
+/** Like `unmask`, in 32-bit words. */
+function unmaskWordwise (
+  bytes: Buffer, from: number, to: number, key: Buffer, keyAt: number
+): boolean {
   // An Int32Array must be aligned, and is unmasked in blocks of 16 bytes. The bytes before
   // `aligned` and from `tailAt` on are unmasked one by one.
   const aligned = from + (-(bytes.byteOffset + from) & 3)
   const tailAt = to - ((to - aligned) & 15)
   // The key repeats every four bytes. Rotate it to match the first aligned byte.
-  for (let i = 0; i < 4; i++) maskBytes[i] = bytes[keyAt + ((aligned - from + i) & 3)] as number
+  for (let i = 0; i < 4; i++) maskBytes[i] = key[keyAt + ((aligned - from + i) & 3)] as number
   const wordBits = unmaskWords(
     new Int32Array(bytes.buffer, bytes.byteOffset + aligned, (tailAt - aligned) >>> 2),
     maskWord[0] as number
   )
   let edgeBits = 0
   for (let i = from; i < aligned; i++) {
-    edgeBits |= bytes[i] = (bytes[i] as number) ^ (bytes[keyAt + ((i - from) & 3)] as number)
+    edgeBits |= bytes[i] = (bytes[i] as number) ^ (key[keyAt + ((i - from) & 3)] as number)
   }
   for (let i = tailAt; i < to; i++) {
-    edgeBits |= bytes[i] = (bytes[i] as number) ^ (bytes[keyAt + ((i - from) & 3)] as number)
+    edgeBits |= bytes[i] = (bytes[i] as number) ^ (key[keyAt + ((i - from) & 3)] as number)
   }
   return (wordBits & 0x80808080) === 0 && edgeBits < 0x80
 }
 
-/** Continues unmasking a payload that begins at `start` and is already unmasked up to `from`. */
-export function unmaskRest (bytes: Buffer, start: number, from: number, to: number): void {
-  const keyAt = start - 4
-  let at = from
-  for (; at < to && ((at - start) & 3) !== 0; at++) {
-    bytes[at] = (bytes[at] as number) ^ (bytes[keyAt + ((at - start) & 3)] as number)
-  }
-  unmask(bytes, at, to, keyAt)
-}
-
 /** Returns the bitwise OR of all unmasked bytes. */
-function unmaskBytes (bytes: Buffer, from: number, to: number, keyAt: number): number {
-  const a = bytes[keyAt] as number
-  const b = bytes[keyAt + 1] as number
-  const c = bytes[keyAt + 2] as number
-  const d = bytes[keyAt + 3] as number
+function unmaskBytes (bytes: Buffer, from: number, to: number, key: Buffer, keyAt: number): number {
+  const a = key[keyAt] as number
+  const b = key[keyAt + 1] as number
+  const c = key[keyAt + 2] as number
+  const d = key[keyAt + 3] as number
   let seenBits = 0
   let i = from
   for (const last = to - 3; i < last; i += 4) {
