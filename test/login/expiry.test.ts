@@ -5,7 +5,7 @@ import { drive } from '../../src/testing/index.ts'
 import { apiOf, errorOf, untilClosed } from '../example/helpers.ts'
 import { connect } from '../helpers/client.ts'
 import { gate, until } from '../helpers/until.ts'
-import { ANOTHER_USER, claimsOf, skipSeconds, startLogin } from './helpers.ts'
+import { ANOTHER_USER, claimsOf, skipSeconds, startLogin, stopDate } from './helpers.ts'
 
 type Sign = (user: string) => string
 
@@ -84,6 +84,50 @@ for (const [title, hasLeft, expectedWrites] of [
     t.strictSame([writes, logs], [expectedWrites, []])
   })
 }
+
+void t.test('logins that expire together close in turns, and get nothing meanwhile', async (t) => {
+  const count = 120
+  const contexts: any[] = []
+  const received: unknown[] = []
+  let terminated = 0
+  const server = await startLogin(t, {
+    handler: {
+      async init ({ request }, ws) {
+        const { jti } = await ws.authenticate(() => request.jwtVerify())
+        if (jti === 'first') {
+          ws.subscribe('news')
+          contexts.push(ws)
+        }
+        return ws.ok(jti)
+      },
+      terminate () { if (++terminated === 1) setImmediate(actAfterExpiry) }
+    }
+  })
+  const clients = Array.from({ length: count }, () => {
+    const tokens = [server.sign('ann', 3600, { jti: 'first' })]
+    const getToken = (): string => tokens.pop() ?? server.sign('ann', 3600, { jti: 'second' })
+    const onMessage = (message: unknown): unknown => received.push(message)
+    return server.open({ auth: { user: 'ann', getToken }, firstWaitMs: 1, onMessage })
+  })
+  const afterExpiry = Promise.withResolvers<object>()
+  function actAfterExpiry (): void {
+    const hasClosedAll = terminated === count
+    server.app.websock.broadcast('news', 'secret')
+    afterExpiry.resolve({ hasClosedAll, hasSent: contexts.some((ws) => ws.send('secret')) })
+    for (const { client } of clients) client.send({ value: 2 })
+  }
+  await until(() => server.handled.length === count)
+  const exp = (stopDate(t) + 2) / 1000
+  await Promise.all(contexts.map((ws) => ws.reauthenticate(() => ({ sub: 'ann', exp }))))
+  // All their timers are then due in the same turn.
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10)
+
+  t.strictSame(await afterExpiry.promise, { hasClosedAll: false, hasSent: false })
+  await until(() => server.handled.length === 2 * count)
+  t.strictSame(server.handled.slice(count), clients.map(() => ['second', 2]))
+  t.strictSame(clients.map(({ ends }) => ends), clients.map(() => ['3000 login expired']))
+  t.strictSame([received, clients.flatMap(({ reports }) => reports), server.logs], [[], [], []])
+})
 
 void t.test('an old tab does not write as the next user', async (t) => {
   const { handled, open, sign } = await startLogin(t)

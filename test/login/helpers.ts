@@ -29,6 +29,14 @@ export function skipSeconds (t: Teardown, seconds: number): void {
   Date.now = () => now() + seconds * 1000
 }
 
+/** Stops `Date.now` at a whole second until the test ends, and returns that time. */
+export function stopDate (t: Teardown): number {
+  const now = inSeconds(0) * 1000
+  t.teardown(() => { Date.now = realNow })
+  Date.now = () => now
+  return now
+}
+
 type Callback = (first: any, second: any, third: any) => unknown
 
 interface Setup {
@@ -92,9 +100,7 @@ export const UNTIL_ASKED_MS = 6000
 export async function startRenewing (
   t: Teardown, { verify, renewForMs = 3_600_000, ...setup }: RenewalSetup = {}
 ) {
-  const now = inSeconds(0) * 1000
-  t.teardown(() => { Date.now = realNow })
-  Date.now = () => now
+  stopDate(t)
   const server = await startLogin(t, {
     ...setup,
     async prepare (app) {

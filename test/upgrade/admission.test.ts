@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
 import t from 'tap'
 import type { FastifyRequest } from 'fastify'
 import websock, { type WebsockOptions } from '../../src/index.ts'
@@ -223,4 +224,29 @@ void t.test('a closed socket does not count towards maxConnections', async (t) =
     await until(() => gone.length > i, 'the socket is not closed')
   }
   await server.app.websock.drain({ timeoutMs: 1 })
+})
+
+void t.test('a wave of upgrades takes several turns, and shares no async context', async (t) => {
+  const count = 120
+  const storage = new AsyncLocalStorage<string>()
+  const inherited: unknown[] = []
+  let inFirstTurn = 0
+  let accepted = 0
+  const { app, port } = await startServer(t, (app) => {
+    app.addHook('onRequest', (request, _reply, done) => {
+      if (inherited.push(storage.getStore()) === 1) setImmediate(countFirstTurn)
+      storage.enterWith(request.id)
+      done()
+    })
+    app.get('/', { websocketHandler: {} })
+  })
+  function countFirstTurn (): void { inFirstTurn = inherited.length }
+  app.server.on('connection', () => { accepted++ })
+  const clients = await Promise.all(Array.from({ length: count }, () => connectRaw(t, port)))
+  await until(() => accepted === count)
+  for (const client of clients) client.socket.write(handshake('/'))
+
+  await until(() => app.websock.connections.size === count)
+  t.ok(inFirstTurn > 0 && inFirstTurn < count)
+  t.strictSame(inherited, clients.map(() => undefined))
 })
