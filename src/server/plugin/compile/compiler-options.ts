@@ -19,6 +19,8 @@ export class CompilerOptions {
   serializer: object | undefined
   /** The validator compilers that the app has set with `setValidatorCompiler`. */
   readonly customValidators = new WeakSet<object>()
+  /** The serializer compilers that the app has set with `setSerializerCompiler`. */
+  readonly customSerializers = new WeakSet<object>()
   readonly #inspected = new WeakSet<FastifyInstance>()
 
   /**
@@ -39,5 +41,6 @@ export class CompilerOptions {
     if (validatorCompiler === undefined) this.ajv = options?.ajv as AjvOptions | undefined
     else this.customValidators.add(validatorCompiler)
     if (serializerCompiler === undefined) this.serializer = options?.serializerOpts
+    else this.customSerializers.add(serializerCompiler)
   }
 }

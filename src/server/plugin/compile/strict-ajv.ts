@@ -11,6 +11,7 @@ export type ValidatorCompiler = FastifySchemaCompiler<object>
 /** One pool per app. It returns the same Ajv for contexts that have the same shared schemas. */
 const pools = new WeakMap<CompilerOptions, AjvPool>()
 const strictCompilers = new WeakMap<FastifyInstance, ValidatorCompiler>()
+const memberCompilers = new WeakMap<CompilerOptions, ValidatorCompiler>()
 const delegatingCompilers = {
   messages: new WeakMap<FastifyInstance, ValidatorCompiler>(),
   probes: new WeakMap<FastifyInstance, ValidatorCompiler>()
@@ -23,6 +24,13 @@ export function getStrictCompiler (
   const pool = pools.getOrInsertComputed(options, () => createAjvPool())
   return strictCompilers.getOrInsertComputed(instance, () =>
     createCompiler(pool, instance, options.ajv))
+}
+
+/** Validates as Fastify's serializer does, which knows none of the app's formats and keywords. */
+export function getMemberCompiler (options: CompilerOptions): ValidatorCompiler {
+  return memberCompilers.getOrInsertComputed(options, () => createAjvPool()({}, {
+    customOptions: { coerceTypes: false, strict: false, validateSchema: false, logger: false }
+  }) as unknown as ValidatorCompiler)
 }
 
 /**

@@ -1,0 +1,44 @@
+import { isPlainJson, MANY_KEYS, MAX_DEPTH } from '../json-data.ts'
+import { isIntegerKey } from './json-schema/declared-copy.ts'
+import type { Output } from './output.ts'
+
+/*
+ * `JSON.stringify` beats the serializer only on V8's fast path. At the first hash table, integer
+ * key or class instance, it starts the whole text again on the slow path, so a copy has none.
+ */
+
+/** With more keys added one by one, V8 may turn an object into a hash table. */
+const MAX_OTHER_KEYS = 12
+
+/**
+ * A copy that is declined near its end adds a fifth to the serializer's time. After a long message
+ * like that, the next ones of its schema are probably alike, and are not tried.
+ */
+const LONG_MESSAGE_LENGTH = 2048
+const UNTRIED_MESSAGES = 15
+
+/** Turns a message into JSON text. */
+export const JSON_OUTPUT: Output<string> = {
+  maxOtherKeys: MAX_OTHER_KEYS,
+  copyAnything: (value) => isPlainJson(value, MAX_DEPTH, hasFastKeys) ? value : undefined,
+  withoutCopy: (serialize) => serialize,
+  withCopy (copyDeclared, serialize) {
+    let untried = 0
+    return (message) => {
+      if (untried > 0) {
+        untried--
+        return serialize(message)
+      }
+      const copy = copyDeclared(message)
+      if (copy !== undefined) return JSON.stringify(copy)
+      const json = serialize(message)
+      if (json.length >= LONG_MESSAGE_LENGTH) untried = UNTRIED_MESSAGES
+      return json
+    }
+  }
+}
+
+/** Integer keys come first. */
+function hasFastKeys (keys: readonly string[]): boolean {
+  return keys.length < MANY_KEYS && !isIntegerKey(keys[0] ?? '')
+}

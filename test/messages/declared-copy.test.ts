@@ -1,0 +1,199 @@
+/*
+ * Most messages are copied instead of serialized, and must arrive as if fast-json-stringify had
+ * written them. `FUZZ_SEED` and `FUZZ_RUNS` select other and more batches of schemas.
+ */
+import SerializerSelector from '@fastify/fast-json-stringify-compiler'
+import { decode, encode } from '@msgpack/msgpack'
+import t, { type Test } from 'tap'
+import { Type } from 'typebox'
+import type { BinaryCodec } from '../../src/index.ts'
+import { connect } from '../helpers/client.ts'
+import { randomFrom, runs } from '../helpers/random.ts'
+import { CAMPAIGN } from '../helpers/scale.ts'
+import { addUntyped, startServer, type App, type ServerOptions } from '../helpers/server.ts'
+import { Generator, SHARED, type Schema } from './differential/send-schemas.ts'
+
+const { seed, numRuns: BATCHES } = runs(CAMPAIGN ? 40 : 2)
+const SCHEMAS_PER_BATCH = 40
+const VALUES_PER_SCHEMA = 40
+
+const messagePack: BinaryCodec = { opcode: 'binary', encode, decode }
+const FORMATS = { JSON: {}, MessagePack: { websocketOptions: { codec: messagePack } } }
+
+/** A route that sends the messages, and then closes. It notes each error in place of its frame. */
+function buildRoute (send: object, messages: readonly unknown[], options: object = {}) {
+  const errors: Array<string | undefined> = []
+  const handleIn = (_frame: unknown, _state: unknown, ws: any): unknown => {
+    for (const message of messages) {
+      try {
+        ws.send([message])
+        errors.push(undefined)
+      } catch (error) {
+        // The serializer numbers the schemas that it merges.
+        errors.push(`rejected: ${(error as Error).message.replaceAll(/__fjs_\w+/g, '')}`)
+      }
+    }
+    return ws.stop()
+  }
+  async function receive (t: Test, url: string): Promise<unknown[]> {
+    const client = await connect(t, url)
+    client.send('go')
+    await client.closed
+    return errors.map((error) => error ?? client.received.shift())
+  }
+  const route = { schema: { websocket: { send } }, websocketHandler: { handleIn }, ...options }
+  return { route, receive }
+}
+
+const createCompiler = (options = {}) =>
+  SerializerSelector()({ shared: structuredClone(SHARED) }, options)
+
+function compiles (schema: Schema): boolean {
+  try {
+    createCompiler()({ schema: structuredClone(schema) } as never)
+    return true
+  } catch {
+    return false
+  }
+}
+
+for (let batch = 0; batch < BATCHES; batch++) {
+  void t.test(`sends what fast-json-stringify does: seed ${seed}, batch ${batch}`, async (t) => {
+    const generator = new Generator(randomFrom(seed + batch))
+    const schemas = Array.from({ length: SCHEMAS_PER_BATCH }, () => generator.rootSchema())
+    const cases = schemas.filter(compiles).flatMap((schema) => {
+      const values =
+        Array.from({ length: VALUES_PER_SCHEMA }, (_, i) => generator.value(schema, i % 2 * 8))
+      return Object.values(FORMATS).map((format) => ({
+        schema,
+        actual: buildRoute(structuredClone(schema), values, format),
+        // A route with its own compiler copies nothing.
+        expected: buildRoute(structuredClone(schema), values, {
+          ...format, serializerCompiler: createCompiler()
+        })
+      }))
+    })
+    const { url } = await startServer(t, (app) => {
+      app.addSchema(structuredClone(SHARED))
+      for (const [i, { actual, expected }] of cases.entries()) {
+        addUntyped(app, { [`/actual/${i}`]: actual.route, [`/expected/${i}`]: expected.route })
+      }
+    })
+    // Ajv warns of loose schemas when the serializer first validates with them.
+    t.capture(console, 'warn')
+    let savedReads = 0
+    for (const [i, { schema, actual, expected }] of cases.entries()) {
+      generator.reads = 0
+      const frames = await expected.receive(t, url(`/expected/${i}`))
+      savedReads += generator.reads
+      generator.reads = 0
+      t.strictSame(await actual.receive(t, url(`/actual/${i}`)), frames, JSON.stringify(schema))
+      savedReads -= generator.reads
+    }
+    t.not(savedReads, 0, 'the two routes take different paths')
+  })
+}
+
+interface Setup extends ServerOptions {
+  readonly route?: object
+  readonly prepare?: (app: App) => unknown
+}
+
+async function sendAll (t: Test, schema: object, messages: unknown[], setup: Setup = {}) {
+  const { route, receive } = buildRoute(schema, messages, setup.route)
+  const { url } = await startServer(t, (app) => {
+    setup.prepare?.(app)
+    addUntyped(app, { '/': route })
+  }, setup)
+  return await receive(t, url('/'))
+}
+
+/** A message whose `value` counts its reads. The copy needs one, and the serializer's path two. */
+function counting (value: unknown) {
+  const message = {
+    reads: 0,
+    get value () {
+      message.reads++
+      return value
+    }
+  }
+  return message
+}
+
+class Row {
+  id = 1
+  hash = 'secret'
+}
+
+const Id = Type.Object({ id: Type.Integer() })
+const nullable = (schema: object): object => ({ anyOf: [schema, { type: 'null' }] })
+const DateTime = Type.String({ format: 'date-time' })
+const EPOCH = '1970-01-01T00:00:00.000Z'
+
+const COPIED: Record<string, [schema: object, given: unknown, sent: unknown]> = {
+  'extra columns': [Id, { hash: 'secret', id: 1 }, { id: 1 }],
+  'an instance': [Id, new Row(), { id: 1 }],
+  'a row without a prototype': [Id, Object.assign(Object.create(null), new Row()), { id: 1 }],
+  'nullable dates': [
+    Type.Array(nullable(DateTime)), [new Date(0), null, EPOCH], [EPOCH, null, EPOCH]
+  ],
+  'a nullable row': [Type.Array(nullable(Id)), [new Row(), null], [{ id: 1 }, null]],
+  'a record': [Type.Record(Type.String(), Id), { ann: new Row() }, { ann: { id: 1 } }],
+  'a tuple': [Type.Tuple([Type.Number(), Id]), [0.5, { ...new Row() }], [0.5, { id: 1 }]],
+  'a default, and an absent field': [
+    Type.Partial(Type.Object({ tags: Type.Array(Id, { default: [] }), note: Type.String() })),
+    {},
+    { tags: [] }
+  ],
+  'a JSON column': [Type.Unknown(), { any: [1, null] }, { any: [1, null] }]
+}
+
+for (const [format, route] of Object.entries(FORMATS)) {
+  void t.test(`${format}: reads the rows of a database only once`, async (t) => {
+    for (const [name, [schema, given, sent]] of Object.entries(COPIED)) {
+      const message = counting(given)
+      const [frame] = await sendAll(t, Type.Object({ value: schema }), [message], { route })
+      const received = typeof frame === 'string' ? JSON.parse(frame) : decode(frame as Buffer)
+      t.strictSame([received, message.reads], [{ value: sent }, 1], name)
+    }
+  })
+}
+
+void t.test('copies again some time after a long message has needed coercion', async (t) => {
+  const long = 'x'.repeat(3000)
+  const messages = [[long, 1], ...new Array(16).fill([long])].map(counting)
+  const frames = await sendAll(t, Type.Object({ value: Type.Array(Type.String()) }), messages)
+  t.strictSame(frames.slice(0, 2), [`{"value":["${long}","1"]}`, `{"value":["${long}"]}`])
+  t.strictSame(messages.map(({ reads }) => reads), [3, ...new Array(15).fill(2), 1])
+})
+
+void t.test('does not take an object for the constant of a union', async (t) => {
+  const schema = Type.Object({ value: { anyOf: [{ const: null }, Id] }, n: Type.Integer() })
+  const value = { id: 1, save () {} }
+  const frames = await sendAll(t, schema, [{ value, n: 1 }, { value, n: 1.5 }])
+  t.strictSame(frames, new Array(2).fill('{"value":{"id":1},"n":1}'))
+})
+
+void t.test('leaves every message to a serializer that the app has chosen', async (t) => {
+  const options = { largeArrayMechanism: 'json-stringify', largeArraySize: 1 } as const
+  const setups: Record<string, Setup> = {
+    serializerOpts: { fastify: { serializerOpts: options } },
+    "Fastify's compiler on the route": { route: { serializerCompiler: createCompiler(options) } },
+    "Fastify's compiler on the app": {
+      prepare: (app) => app.setSerializerCompiler(createCompiler(options) as never)
+    },
+    'another compiler': { prepare: (app) => app.setSerializerCompiler(() => JSON.stringify) }
+  }
+  for (const [name, setup] of Object.entries(setups)) {
+    const frames = await sendAll(t, Type.Array(Id), [[{ id: 1, more: 2 }]], setup)
+    t.strictSame(frames, ['[{"id":1,"more":2}]'], name)
+  }
+})
+
+void t.test("still copies beside an HTTP route that has created Fastify's compiler", async (t) => {
+  const message = counting(1)
+  await sendAll(t, Type.Object({ value: Type.Integer() }), [message], {
+    prepare: (app) => app.get('/http', { schema: { response: { 200: Id } } }, () => ({ id: 1 }))
+  })
+  t.equal(message.reads, 1)
+})
