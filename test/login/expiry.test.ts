@@ -90,6 +90,8 @@ void t.test('logins that expire together close in turns, and get nothing meanwhi
   const contexts: any[] = []
   const received: unknown[] = []
   let terminated = 0
+  let tasks = 0
+  let drains: unknown[] = []
   const server = await startLogin(t, {
     handler: {
       async init ({ request }, ws) {
@@ -114,6 +116,8 @@ void t.test('logins that expire together close in turns, and get nothing meanwhi
     const hasClosedAll = terminated === count
     server.app.websock.broadcast('news', 'secret')
     afterExpiry.resolve({ hasClosedAll, hasSent: contexts.some((ws) => ws.send('secret')) })
+    drains = contexts.map((ws) => ws.drained())
+    for (const ws of contexts) ws.run(() => { tasks++ })
     for (const { client } of clients) client.send({ value: 2 })
   }
   await until(() => server.handled.length === count)
@@ -123,6 +127,8 @@ void t.test('logins that expire together close in turns, and get nothing meanwhi
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10)
 
   t.strictSame(await afterExpiry.promise, { hasClosedAll: false, hasSent: false })
+  t.strictSame(await Promise.all(drains), contexts.map(() => false), 'a paced loop ends')
+  t.equal(tasks, 0, 'no task starts')
   await until(() => server.handled.length === 2 * count)
   t.strictSame(server.handled.slice(count), clients.map(() => ['second', 2]))
   t.strictSame(clients.map(({ ends }) => ends), clients.map(() => ['3000 login expired']))
