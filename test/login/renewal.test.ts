@@ -279,6 +279,43 @@ void t.test("a renewal keeps the app's own accessor for request.user", async (t)
   t.strictSame(assigned, ['0', '1', 'of the app'])
 })
 
+void t.test("a renewal that assigns no user does not call the app's setter", async (t) => {
+  const assigned: unknown[] = []
+  const requests: any[] = []
+  const server = await startRenewing(t, {
+    verify (token, request) {
+      if (requests.push(request) === 1) {
+        const set = (user: unknown): void => { assigned.push(user) }
+        Object.defineProperty(request, 'user', { get: () => 'ann', set })
+      }
+      return jsonwebtoken.verify(token, SECRET)
+    }
+  })
+  await logIn(server)
+  await server.advance(UNTIL_ASKED_MS)
+  await until(() => server.results().renewed === 1)
+  t.strictSame(assigned, [])
+})
+
+void t.test('a setter for request.user that throws fails the renewal', async (t) => {
+  const requests: any[] = []
+  const server = await startRenewing(t, {
+    async verify (_token, request) {
+      const claims = await request.jwtVerify()
+      if (requests.push(request) === 1) {
+        const set = (): void => { throw new Error('the user is final') }
+        Object.defineProperty(request, 'user', { get: () => claims, set })
+      }
+      return claims
+    }
+  })
+  await logIn(server)
+  await server.advance(UNTIL_ASKED_MS)
+  await until(() => Object.keys(server.results()).length > 0)
+  t.strictSame(server.results(), { failed: 1 })
+  t.match(problemsOf(server), [/the user is final/])
+})
+
 void t.test('a verify that has read an outdated request.user renews nothing', async (t) => {
   // Like the client of a session store, it calls back in a context of its own.
   const inStore = AsyncLocalStorage.snapshot()

@@ -37,13 +37,20 @@ export class PendingUser {
   /** Runs the code that may read the pending user. */
   showTo<Value> (check: () => Value): Value { return checks.run(this.#id, check) }
 
-  /** Applies or discards the pending user. */
-  settle (isAccepted: boolean): void {
+  /** Assigns the pending user, if there is one. Throws if the app's own setter does. */
+  apply (): void {
     if (this.#replaced === undefined) return
     const { request, descriptor } = this.#replaced
     Object.defineProperty(request, 'user', descriptor)
-    if (isAccepted) request.user = this.#user
-    else failedChecks.getOrInsertComputed(request, ignoreFailedChecks).add(this.#id)
+    if (this.#user !== this.#accepted) request.user = this.#user
+  }
+
+  /** Drops the pending user, and any that the callback assigns later. */
+  discard (): void {
+    if (this.#replaced === undefined) return
+    const { request, descriptor } = this.#replaced
+    Object.defineProperty(request, 'user', descriptor)
+    failedChecks.getOrInsertComputed(request, ignoreFailedChecks).add(this.#id)
   }
 
   #read (): unknown {
