@@ -17,32 +17,38 @@ const { seed, numRuns: BATCHES } = runs(CAMPAIGN ? 40 : 2)
 const SCHEMAS_PER_BATCH = 40
 const VALUES_PER_SCHEMA = 40
 
+t.setTimeout(Math.max(300_000, BATCHES * 20_000))
+
 const messagePack: BinaryCodec = { opcode: 'binary', encode, decode }
 const FORMATS = { JSON: {}, MessagePack: { websocketOptions: { codec: messagePack } } }
 
-/** A route that sends the messages, and then closes. It notes each error in place of its frame. */
+/** A route that sends the messages. `receive` returns each error in place of its frame. */
 function buildRoute (send: object, messages: readonly unknown[], options: object = {}) {
-  const errors: Array<string | undefined> = []
-  const handleIn = (_frame: unknown, _state: unknown, ws: any): unknown => {
-    for (const message of messages) {
-      try {
-        ws.send([message])
-        errors.push(undefined)
-      } catch (error) {
-        // The serializer numbers the schemas that it merges.
-        errors.push(`rejected: ${(error as Error).message.replaceAll(/__fjs_\w+/g, '')}`)
-      }
-    }
-    return ws.stop()
+  let next = 0
+  let ended = Promise.withResolvers<Error | undefined>()
+  const websocketHandler = {
+    handleIn (_frame: unknown, _state: unknown, ws: any): unknown {
+      while (next < messages.length) if (ws.send([messages[next++]]) === false) return
+      return ws.stop()
+    },
+    terminate: ({ error }: { error?: Error }) => ended.resolve(error)
   }
   async function receive (t: Test, url: string): Promise<unknown[]> {
-    const client = await connect(t, url)
-    client.send('go')
-    await client.closed
-    return errors.map((error) => error ?? client.received.shift())
+    const results: unknown[] = []
+    // A rejected message closes the connection, so the next one needs another.
+    while (results.length < messages.length) {
+      ended = Promise.withResolvers()
+      const client = await connect(t, url)
+      client.send('go')
+      const [error] = await Promise.all([ended.promise, client.closed])
+      results.push(...client.received)
+      // The serializer numbers the schemas that it merges.
+      if (error) results.push(`rejected: ${error.message.replaceAll(/__fjs_\w+/g, '')}`)
+      if (results.length !== next) throw new Error('a message was neither sent nor rejected')
+    }
+    return results
   }
-  const route = { schema: { websocket: { send } }, websocketHandler: { handleIn }, ...options }
-  return { route, receive }
+  return { route: { schema: { websocket: { send } }, websocketHandler, ...options }, receive }
 }
 
 const createCompiler = (options = {}) =>
@@ -78,7 +84,7 @@ for (let batch = 0; batch < BATCHES; batch++) {
       for (const [i, { actual, expected }] of cases.entries()) {
         addUntyped(app, { [`/actual/${i}`]: actual.route, [`/expected/${i}`]: expected.route })
       }
-    })
+    }, { level: 'silent' })
     // Ajv warns of loose schemas when the serializer first validates with them.
     t.capture(console, 'warn')
     let savedReads = 0
