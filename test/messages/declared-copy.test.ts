@@ -203,3 +203,20 @@ void t.test("still copies beside an HTTP route that has created Fastify's compil
   })
   t.equal(message.reads, 1)
 })
+
+for (const [format, route] of Object.entries(FORMATS)) {
+  const sendOne = async (t: Test, schema: object, value: unknown): Promise<unknown> => {
+    const prepare = (app: App): unknown => app.addSchema(structuredClone(SHARED))
+    const send = { type: 'object', properties: { value: schema } }
+    const [frame] = await sendAll(t, send, [{ value }], { route, prepare })
+    if (typeof frame !== 'string') return (decode(frame as Buffer) as { value: unknown }).value
+    return frame.startsWith('rejected') ? frame : JSON.parse(frame).value
+  }
+
+  void t.test(`${format}: sends null for a constrained container with a reference`, async (t) => {
+    const list = { type: ['array', 'null'], maxItems: 5, items: { $ref: 'shared#' } }
+    const owner = { type: 'object', nullable: true, example: {}, properties: { list } }
+    t.strictSame(await sendOne(t, nullable(owner), null), null)
+    t.strictSame(await sendOne(t, nullable(Type.Object({ list })), { list: null }), { list: null })
+  })
+}

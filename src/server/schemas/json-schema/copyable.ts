@@ -1,6 +1,6 @@
 import { isLiteral } from './discriminator.ts'
 import { enter, refOf, resolve, type Located } from './references.ts'
-import { alternativesOf, hasSubschemas, type SchemaObject } from './subschemas.ts'
+import { alternativesOf, cloneSchema, hasSubschemas, type SchemaObject } from './subschemas.ts'
 
 /*
  * Says which schemas `declared-copy.ts` can follow. Every list here names what is understood, so an
@@ -68,6 +68,11 @@ export function typesOf ({ type = PRIMITIVE_TYPES, nullable }: SchemaObject): un
 /** True if a primitive can have the type and the `const` of the schema, and yet be invalid. */
 export function constrainsPrimitives (schema: SchemaObject): boolean {
   return !hasOnly(schema, ['type', 'nullable', 'const', ...CONTENT])
+}
+
+/** Omits what says nothing about a primitive, and may have references that do not stand alone. */
+export function withoutContent (schema: SchemaObject): SchemaObject {
+  return cloneSchema(schema, CONTENT)
 }
 
 /** True if an object or an array can have the type and the content, and yet be invalid. */

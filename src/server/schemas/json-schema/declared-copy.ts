@@ -4,7 +4,7 @@ import { formatDate } from '../../iso-date.ts'
 import { MANY_KEYS } from '../../json-data.ts'
 import {
   allowsAnything, constrainsContainers, constrainsPrimitives, copyableMembersOf, followReferences,
-  typesOf
+  typesOf, withoutContent
 } from './copyable.ts'
 import { enter, refOf, type Located } from './references.ts'
 import { toObject, type SchemaObject } from './subschemas.ts'
@@ -99,7 +99,7 @@ class CopySource {
       // As in the serializer, a member that no message uses is never compiled.
       let validate: ((value: unknown) => unknown) | undefined
       const test = (value: unknown): unknown =>
-        (validate ??= this.#options.compileMember(schema))(value)
+        (validate ??= this.#options.compileMember(withoutContent(schema)))(value)
       tests.push(`${this.#addTest(test)}(v)`)
     }
     return [tests.join(' && ')]
