@@ -219,4 +219,9 @@ for (const [format, route] of Object.entries(FORMATS)) {
     t.strictSame(await sendOne(t, nullable(owner), null), null)
     t.strictSame(await sendOne(t, nullable(Type.Object({ list })), { list: null }), { list: null })
   })
+
+  void t.test(`${format}: strips by the keywords that a schema inherits`, async (t) => {
+    const described = Object.assign(Object.create(Id), { description: 'An id' })
+    t.strictSame(await sendOne(t, described, { ...new Row() }), { id: 1 })
+  })
 }

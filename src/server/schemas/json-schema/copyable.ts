@@ -1,3 +1,4 @@
+import { isPlainObject } from '../../foreign-value.ts'
 import { isLiteral } from './discriminator.ts'
 import { enter, refOf, resolve, type Located } from './references.ts'
 import { alternativesOf, cloneSchema, hasSubschemas, type SchemaObject } from './subschemas.ts'
@@ -49,6 +50,7 @@ export function copyableMembersOf (located: Located, isValidated: boolean): Loca
 }
 
 function isCopyable (schema: SchemaObject): boolean {
+  if (!isPlainObject(schema)) return false
   if (refOf(schema) !== undefined || schema.format === 'unsafe') return false
   const literals = [schema.const ?? null, ...(schema.enum ?? []) as unknown[]]
   if (!literals.every((value) => value === null || isLiteral(value))) return false
@@ -80,6 +82,8 @@ export function constrainsContainers (schema: SchemaObject): boolean {
   return !hasOnly(schema, ['type', 'nullable', ...CONTENT])
 }
 
+/** False for a schema that may inherit keywords, which the serializer reads too. */
 function hasOnly (schema: SchemaObject, keywords: readonly string[]): boolean {
-  return Object.keys(schema).every((key) => keywords.includes(key) || ANNOTATIONS.has(key))
+  return isPlainObject(schema) &&
+    Object.keys(schema).every((key) => keywords.includes(key) || ANNOTATIONS.has(key))
 }
