@@ -224,4 +224,17 @@ for (const [format, route] of Object.entries(FORMATS)) {
     const described = Object.assign(Object.create(Id), { description: 'An id' })
     t.strictSame(await sendOne(t, described, { ...new Row() }), { id: 1 })
   })
+
+  void t.test(`${format}: selects no record that the serializer finds invalid`, async (t) => {
+    const Hash = Type.Object({ hash: Type.String() })
+    const ids = { type: 'object', additionalProperties: Id }
+    const hashes = { type: 'object', additionalProperties: Hash }
+    const inheriting = Object.assign(Object.create({ bob: { id: 2 } }), { ann: new Row() })
+    t.strictSame(await sendOne(t, { anyOf: [hashes, ids] }, inheriting), { ann: { id: 1 } })
+
+    // To a validator, this key has one character.
+    const pairs = { ...hashes, patternProperties: { '^..$': Hash }, additionalProperties: false }
+    const sent = await sendOne(t, { anyOf: [pairs, ids] }, { '😀': new Row() })
+    t.strictSame(sent, { '😀': { id: 1 } })
+  })
 }

@@ -224,8 +224,9 @@ class CopySource {
   ): string | undefined {
     const { patternProperties, additionalProperties } = located.schema
     const rules = Object.entries(toObject(patternProperties))
-    // A validator also applies a pattern to the declared properties.
-    if (isValidated && rules.length > 0 && names.length > 0) return undefined
+    // A validator also applies a pattern to the declared properties, and matches by code points.
+    const validatesKeys = names.length > 0 || additionalProperties === false
+    if (isValidated && rules.length > 0 && validatesKeys) return undefined
     if (additionalProperties !== undefined && additionalProperties !== false) {
       rules.push(['', additionalProperties])
     }
@@ -240,7 +241,9 @@ class CopySource {
     if (otherRules.length > 0 || value === DECLINED) return undefined
     const pattern = new RegExp(rule[0])
     const matches = this.#addTest((key: string) => isOrdinaryKey(key) && pattern.test(key))
-    return `const keys = Object.keys(given)
+    // A validator also sees inherited keys.
+    return `${isValidated ? 'for (const key in Object.getPrototypeOf(given)) return' : ''}
+      const keys = Object.keys(given)
       if (keys.length > ${names.length + this.#options.maxOtherKeys}) return
       for (const key of keys) {
         if (${isDeclared}) continue
