@@ -21,7 +21,8 @@ import { HTTPS } from '../helpers/server.ts'
  *   the bytes that ws sends.
  * - A socket that fails (`rough`): the sent bytes are not compared.
  * - A reset directly behind the last packets: this library also handles what the kernel still
- *   holds when a write fails, ws loses it.
+ *   holds when a write fails, ws loses it. If that has only a close frame or an error, it must be
+ *   the one that ws reports without the reset.
  * - Invalid UTF-8 in an unfinished text: this library closes at the first invalid byte, ws reads on
  *   and may find another error or the end first.
  */
@@ -56,9 +57,13 @@ for (const [name, trials, tls] of [['TCP', TRIALS], ['TLS', TRIALS / 4, HTTPS]] 
           counts.bytes += ws.wire.length
           const end = ws.ended.join().slice(0, 11)
           ends[end] = (ends[end] ?? 0) + 1
-          const same = isRejectedEarlier(ours, ws, script) || (sentSameBytes(ours, ws, script) &&
-            JSON.stringify([ours.seen, ours.ended]) === JSON.stringify([ws.seen, ws.ended]))
-          if (same || hasReadMore(ours, ws, script)) continue
+          if (agrees(ours, ws, script)) continue
+          if (mayHaveLostInput(ours, ws, script)) {
+            if (ours.seen.length > ws.seen.length) continue
+            const withoutReset = { ...script, rough: undefined }
+            const complete = await perform(own, servers, withoutReset, `${n}`, 'ws')
+            if (agrees(ours, complete, script)) continue
+          }
           failed.push(n)
           reportDifference(t, n, ours, ws)
         } catch (error) {
@@ -75,6 +80,11 @@ for (const [name, trials, tls] of [['TCP', TRIALS], ['TLS', TRIALS / 4, HTTPS]] 
   })
 }
 
+function agrees (ours: Outcome, ws: Outcome, script: Script): boolean {
+  return isRejectedEarlier(ours, ws, script) || (sentSameBytes(ours, ws, script) &&
+    JSON.stringify([ours.seen, ours.ended]) === JSON.stringify([ws.seen, ws.ended]))
+}
+
 /** True when ws has read past the invalid byte at which this library closed. */
 function isRejectedEarlier (ours: Outcome, ws: Outcome, script: Script): boolean {
   if (ours.ended.join() !== 'error 1007') return false
@@ -88,10 +98,10 @@ function isRejectedEarlier (ours: Outcome, ws: Outcome, script: Script): boolean
   return /^(error 100[29]|remote 1006 )$/.test(ws.ended.join())
 }
 
-/** True when a reset has cost only ws the last frames. */
-function hasReadMore (ours: Outcome, ws: Outcome, { hasty, rough }: Script): boolean {
+/** True when a reset may have cost ws the last frames, and this library has all the others. */
+function mayHaveLostInput (ours: Outcome, ws: Outcome, { hasty, rough }: Script): boolean {
   if (!hasty || rough !== 'reset' || ws.ended.join() !== 'remote 1006 ') return false
-  return ours.seen.length > ws.seen.length && ws.seen.every((line, i) => line === ours.seen[i])
+  return ws.seen.every((line, i) => line === ours.seen[i])
 }
 
 /** True for the same sent bytes, except for the intended differences. */
