@@ -180,6 +180,15 @@ void t.test('does not take an object for the constant of a union', async (t) => 
   t.strictSame(frames, new Array(2).fill('{"value":{"id":1},"n":1}'))
 })
 
+void t.test('ignores a change to the schema after startup, as the serializer does', async (t) => {
+  const schema = Type.Partial(Type.Object({ id: Type.Integer(), note: Type.String() }))
+  const { route, receive } = buildRoute(schema, [{ id: 1, note: 'sent', hash: 'secret' }])
+  const { url } = await startServer(t, (app) => addUntyped(app, { '/': route }))
+  Reflect.deleteProperty(schema.properties, 'note')
+  Object.assign(schema.properties, { hash: Type.String() })
+  t.strictSame(await receive(t, url('/')), ['{"id":1,"note":"sent"}'])
+})
+
 void t.test('leaves every message to a serializer that the app has chosen', async (t) => {
   const options = { largeArrayMechanism: 'json-stringify', largeArraySize: 1 } as const
   const setups: Record<string, Setup> = {
