@@ -197,6 +197,12 @@ void t.test('leaves every message to a serializer that the app has chosen', asyn
     "Fastify's compiler on the app": {
       prepare: (app) => app.setSerializerCompiler(createCompiler(options) as never)
     },
+    "Fastify's compiler from a schemaController": {
+      fastify: {
+        schemaController: { compilersFactory: { buildSerializer: () => createCompiler(options) } }
+      } as never,
+      prepare: (app) => app.get('/http', { schema: { response: { 200: Id } } }, () => ({ id: 1 }))
+    },
     'another compiler': { prepare: (app) => app.setSerializerCompiler(() => JSON.stringify) }
   }
   for (const [name, setup] of Object.entries(setups)) {

@@ -21,6 +21,8 @@ export class CompilerOptions {
   readonly customValidators = new WeakSet<object>()
   /** The serializer compilers that the app has set with `setSerializerCompiler`. */
   readonly customSerializers = new WeakSet<object>()
+  /** Whether Fastify's `schemaController` option creates the serializer compilers. */
+  hasSerializerFactory = false
   readonly #inspected = new WeakSet<FastifyInstance>()
 
   /**
@@ -42,5 +44,7 @@ export class CompilerOptions {
     else this.customValidators.add(validatorCompiler)
     if (serializerCompiler === undefined) this.serializer = options?.serializerOpts
     else this.customSerializers.add(serializerCompiler)
+    this.hasSerializerFactory =
+      options?.schemaController?.compilersFactory?.buildSerializer !== undefined
   }
 }
