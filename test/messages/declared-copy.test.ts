@@ -180,6 +180,22 @@ void t.test('does not take an object for the constant of a union', async (t) => 
   t.strictSame(frames, new Array(2).fill('{"value":{"id":1},"n":1}'))
 })
 
+void t.test('a codec that converts in place sees a shared object as separate ones', async (t) => {
+  const codec: BinaryCodec = {
+    ...messagePack,
+    encode (message: any) {
+      for (const item of message.items) item.price *= 100
+      return encode(message)
+    }
+  }
+  const item = { price: 1 }
+  const [frame] = await sendAll(t, Type.Object({ items: Type.Unknown() }), [
+    { items: [item, item] }
+  ], { route: { websocketOptions: { codec } } })
+  t.strictSame(decode(frame as Buffer), { items: [{ price: 100 }, { price: 100 }] })
+  t.strictSame(item, { price: 1 })
+})
+
 void t.test('ignores a change to the schema after startup, as the serializer does', async (t) => {
   const schema = Type.Partial(Type.Object({ id: Type.Integer(), note: Type.String() }))
   const { route, receive } = buildRoute(schema, [{ id: 1, note: 'sent', hash: 'secret' }])
