@@ -196,6 +196,13 @@ void t.test('a codec that converts in place sees a shared object as separate one
   t.strictSame(item, { price: 1 })
 })
 
+void t.test('a codec gets no declared field that is not enumerable', async (t) => {
+  const User = Type.Object({ id: Type.Integer(), hash: Type.Optional(Type.String()) })
+  const user = Object.defineProperty({ id: 1 }, 'hash', { value: 'secret' })
+  const [frame] = await sendAll(t, Type.Array(User), [[user]], { route: FORMATS.MessagePack })
+  t.strictSame(decode(frame as Buffer), [{ id: 1 }])
+})
+
 void t.test('ignores a change to the schema after startup, as the serializer does', async (t) => {
   const schema = Type.Partial(Type.Object({ id: Type.Integer(), note: Type.String() }))
   const { route, receive } = buildRoute(schema, [{ id: 1, note: 'sent', hash: 'secret' }])

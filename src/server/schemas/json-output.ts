@@ -20,6 +20,7 @@ const UNTRIED_MESSAGES = 15
 /** Turns a message into JSON text. */
 export const JSON_OUTPUT: Output<string> = {
   maxOtherKeys: MAX_OTHER_KEYS,
+  declinesHidden: false,
   copyAnything: (value) => isPlainJson(value, MAX_DEPTH, hasFastKeys) ? value : undefined,
   withoutCopy: (serialize) => serialize,
   withCopy (copyDeclared, serialize) {

@@ -17,6 +17,8 @@ export interface CopyOptions {
   readonly copyAnything: Copy
   /** How many keys a record may have, above the number of its `properties`. */
   readonly maxOtherKeys: number
+  /** Whether an object with a field that is not enumerable is declined. */
+  readonly declinesHidden: boolean
   /** Validates a primitive as the serializer does for the member of a union. */
   readonly compileMember: (schema: object) => (value: unknown) => unknown
 }
@@ -48,7 +50,8 @@ export function buildCopyDeclared (root: Located, options: CopyOptions): Copy {
   const source = new CopySource(options)
   const main = source.valueOf(root, false)
   const { copyAnything } = options
-  const scope = { copyAnything, isFieldsOnly, isRecord, toIsoString, tests: source.tests }
+  const { tests } = source
+  const scope = { copyAnything, hasHiddenField, isFieldsOnly, isRecord, toIsoString, tests }
   const text = `${source.functions.join('\n')}\nreturn (v) => ${main}`
   // eslint-disable-next-line no-new-func -- the names come from the app's schema, and are quoted
   return new Function(...Object.keys(scope), text)(...Object.values(scope)) as Copy
@@ -194,6 +197,7 @@ class CopySource {
       .slice(required.size)
     return `if (typeof given !== 'object' || given === null || given.toJSON !== undefined) return
       if (Object.getPrototypeOf(given) !== Object.prototype && !isFieldsOnly(given)) return
+      ${this.#options.declinesHidden ? 'if (hasHiddenField(given)) return' : ''}
       ${reads.join('\n')}
       const copy = { ${fields.join(', ')} }
       ${optionalFields.join('\n')}
@@ -268,6 +272,10 @@ function findOnlyType (
 /** True for the row of a driver or an instance of the app, and false for a `Map` or a promise. */
 function isFieldsOnly (object: object): boolean {
   return Object.prototype.toString.call(object) === '[object Object]'
+}
+
+function hasHiddenField (object: object): boolean {
+  return Object.getOwnPropertyNames(object).length !== Object.keys(object).length
 }
 
 /** False for an integer, which an object would move to the front, and for keys like `__proto__`. */
