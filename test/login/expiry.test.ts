@@ -92,6 +92,7 @@ void t.test('logins that expire together close in turns, and get nothing meanwhi
   let terminated = 0
   let tasks = 0
   let drains: unknown[] = []
+  let listed: unknown[] = []
   const server = await startLogin(t, {
     handler: {
       async init ({ request }, ws) {
@@ -116,6 +117,8 @@ void t.test('logins that expire together close in turns, and get nothing meanwhi
     const hasClosedAll = terminated === count
     server.app.websock.broadcast('news', 'secret')
     afterExpiry.resolve({ hasClosedAll, hasSent: contexts.some((ws) => ws.send('secret')) })
+    const { connections } = server.app.websock
+    listed = [[...connections].length, connections.size, connections.countByRoute()]
     drains = contexts.map((ws) => ws.drained())
     for (const ws of contexts) ws.run(() => { tasks++ })
     for (const { client } of clients) client.send({ value: 2 })
@@ -129,6 +132,7 @@ void t.test('logins that expire together close in turns, and get nothing meanwhi
   t.strictSame(await afterExpiry.promise, { hasClosedAll: false, hasSent: false })
   t.strictSame(await Promise.all(drains), contexts.map(() => false), 'a paced loop ends')
   t.equal(tasks, 0, 'no task starts')
+  t.strictSame(listed, [0, 0, {}], 'none is listed as open')
   await until(() => server.handled.length === 2 * count)
   t.strictSame(server.handled.slice(count), clients.map(() => ['second', 2]))
   t.strictSame(clients.map(({ ends }) => ends), clients.map(() => ['3000 login expired']))
