@@ -261,6 +261,8 @@ for (const [format, route] of Object.entries(FORMATS)) {
   void t.test(`${format}: strips by the keywords that a schema inherits`, async (t) => {
     const described = Object.assign(Object.create(Id), { description: 'An id' })
     t.strictSame(await sendOne(t, described, { ...new Row() }), { id: 1 })
+    const withoutPrototype = Object.assign(Object.create(null), Id)
+    t.strictSame(await sendOne(t, Object.create(withoutPrototype), { ...new Row() }), { id: 1 })
   })
 
   void t.test(`${format}: selects no record that the serializer finds invalid`, async (t) => {

@@ -50,7 +50,7 @@ export function copyableMembersOf (located: Located, isValidated: boolean): Loca
 }
 
 function isCopyable (schema: SchemaObject): boolean {
-  if (!isPlainObject(schema)) return false
+  if (mayInheritKeywords(schema)) return false
   if (refOf(schema) !== undefined || schema.format === 'unsafe') return false
   const literals = [schema.const ?? null, ...(schema.enum ?? []) as unknown[]]
   if (!literals.every((value) => value === null || isLiteral(value))) return false
@@ -82,8 +82,12 @@ export function constrainsContainers (schema: SchemaObject): boolean {
   return !hasOnly(schema, ['type', 'nullable', ...CONTENT])
 }
 
-/** False for a schema that may inherit keywords, which the serializer reads too. */
 function hasOnly (schema: SchemaObject, keywords: readonly string[]): boolean {
-  return isPlainObject(schema) &&
+  return !mayInheritKeywords(schema) &&
     Object.keys(schema).every((key) => keywords.includes(key) || ANNOTATIONS.has(key))
+}
+
+/** The serializer reads inherited keywords too. */
+function mayInheritKeywords (schema: SchemaObject): boolean {
+  return !isPlainObject(schema) || Object.keys(Reflect.getPrototypeOf(schema) ?? {}).length > 0
 }
