@@ -73,6 +73,27 @@ void t.test('protects against prototype poisoning, as Fastify does', async (t) =
   }
 })
 
+void t.test('finds a poisoning key or an infinite number in every kind of container', async (t) => {
+  const manyKeys = Array.from({ length: 200 }, (_, n) => `"k${n}":0`).join()
+  const containers = [
+    (value: string) => `{"a":"text","b":${value}}`,
+    (value: string) => `{"7":0,"b":${value}}`,
+    (value: string) => `{${manyKeys},"b":${value}}`,
+    (value: string) => `{"a":[0.5,${value}]}`,
+    (value: string) => `{"a":${'['.repeat(40)}${value}${']'.repeat(40)}}`
+  ]
+  const values = ['1e999'].concat(...['', '"7":0,', `${manyKeys},`].map((before) => [
+    `{${before}"__proto__":{"x":1}}`,
+    `{${before}"\\u0063onstructor":{"prototype":{"x":1}}}`
+  ]))
+  const server = await startEcho(t, typed())
+  for (const contain of containers) {
+    const harmless = contain('{"constructor":"__proto__"}')
+    t.equal(await ask(t, server, `\ufeff${harmless}`), harmless)
+    for (const value of values) t.strictSame(await ask(t, server, contain(value)), undecodable)
+  }
+})
+
 void t.test('handleInvalid gets the reason, the frame and the decoded message', async (t) => {
   const problems: InvalidMessage[] = []
   const server = await startUntyped(t, {

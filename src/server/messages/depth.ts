@@ -8,7 +8,7 @@ import { ignoreRejection, isThenable } from '../foreign-value.ts'
  */
 
 /** Codecs are assumed to encode at least this depth, and are only tested for deeper messages. */
-const SAFE_DEPTH = 32
+export const SAFE_DEPTH = 32
 /** Handlers usually wrap what they relay, as in `{ event: 'said', data: [message] }`. */
 const WRAPPING_DEPTH = 8
 const SMALL_LEVEL = 64
@@ -20,20 +20,15 @@ export interface DepthLimit {
   readonly encoders: readonly AnyCodec[]
 }
 
-/**
- * Returns a codec that throws a RangeError when it decodes a message that is nested too deeply.
- *
- * @param isJson True for the default JSON codec, which must not return an infinite number.
- */
-export function limitDepth (codec: AnyCodec, isJson: boolean, limit: DepthLimit): AnyCodec {
-  const checkDepth = buildCheckDepth(limit, isJson)
-  const shallowDepth = Math.min(limit.max, SAFE_DEPTH)
+/** Makes a custom codec throw a RangeError when it decodes a message that is nested too deeply. */
+export function limitDepth (codec: AnyCodec, limit: DepthLimit): AnyCodec {
+  const checkDepth = buildCheckDepth(limit, false)
   const limited: AnyCodec = {
     opcode: codec.opcode,
     encode: (message) => codec.encode(message),
     decode (data) {
       const message = codec.decode?.(data)
-      if (!isJson || !isShallowJson(message, shallowDepth)) checkDepth(message)
+      checkDepth(message)
       return message
     }
   }
@@ -58,41 +53,23 @@ function * checkEach (
   }
 }
 
-/**
- * The fast path. Returns false as soon as it finds more than `levels` levels, and throws for an
- * infinite number that it meets before.
- */
-function isShallowJson (value: unknown, levels: number): boolean {
-  if (typeof value !== 'object' || value === null) {
-    rejectInfinity(value)
-    return true
-  }
-  if (levels === 0) return false
-  if (Array.isArray(value)) {
-    for (let i = 0; i < value.length; i++) {
-      // V8 would allocate each fractional number that is passed to a function.
-      if (!Number.isFinite(value[i]) && !isShallowJson(value[i], levels - 1)) return false
-    }
-    return true
-  }
-  for (const key of Object.keys(value)) {
-    const field = (value as Record<string, unknown>)[key]
-    if (typeof field !== 'string' && !isShallowJson(field, levels - 1)) return false
-  }
-  return true
-}
-
 function rejectInfinity (value: unknown): void {
   if (typeof value === 'number' && !Number.isFinite(value)) {
     throw new RangeError('a number of a message is too large')
   }
 }
 
-function buildCheckDepth (
+/**
+ * Builds the function that throws a RangeError for a message that is nested too deeply.
+ *
+ * @param isJson True for the default JSON codec, which must not return an infinite number.
+ */
+export function buildCheckDepth (
   { max, encoders }: DepthLimit, isJson: boolean
 ): (message: unknown) => void {
   let encodable: number | undefined
   return (message) => {
+    if (isJson) rejectInfinity(message)
     const depth = measureDepth(message, max + 1, isJson)
     if (depth > max) {
       throw new RangeError(`a message is nested more than ${max} levels deep (maxMessageDepth)`)

@@ -1,5 +1,4 @@
-import { isPlainJson, MANY_KEYS, MAX_DEPTH } from '../json-data.ts'
-import { isIntegerKey } from './json-schema/declared-copy.ts'
+import { hasFastKeys, isPlainJson, MAX_DEPTH } from '../json-data.ts'
 import type { Output } from './output.ts'
 
 /*
@@ -37,9 +36,4 @@ export const JSON_OUTPUT: Output<string> = {
       return json
     }
   }
-}
-
-/** Integer keys come first. */
-function hasFastKeys (keys: readonly string[]): boolean {
-  return keys.length < MANY_KEYS && !isIntegerKey(keys[0] ?? '')
 }

@@ -1,7 +1,7 @@
 import { isDate } from 'node:util/types'
 import { isRecord } from '../../../wire/objects.ts'
 import { formatDate } from '../../iso-date.ts'
-import { MANY_KEYS } from '../../json-data.ts'
+import { isIntegerKey, MANY_KEYS } from '../../json-data.ts'
 import {
   allowsAnything, constrainsContainers, constrainsPrimitives, copyableMembersOf, followReferences,
   typesOf, withoutContent
@@ -26,8 +26,6 @@ export interface CopyOptions {
 /** The source text of a value that is left to the serializer. */
 const DECLINED = 'undefined'
 const DECLINE_NON_ARRAY = 'if (!Array.isArray(given) || given.toJSON !== undefined) return'
-
-const NINE = '9'.charCodeAt(0)
 
 /** The source text that tests `v` for a type. */
 const TYPE_TESTS = new Map<unknown, string>([
@@ -281,10 +279,6 @@ function hasHiddenField (object: object): boolean {
 /** False for an integer, which an object would move to the front, and for keys like `__proto__`. */
 function isOrdinaryKey (key: string): boolean {
   return !(key in Object.prototype) && !isIntegerKey(key)
-}
-
-export function isIntegerKey (key: string): boolean {
-  return key.charCodeAt(0) <= NINE && /^\d+$/.test(key)
 }
 
 function toIsoString (value: unknown): string | undefined {
