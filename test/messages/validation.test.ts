@@ -94,6 +94,32 @@ void t.test('finds a poisoning key or an infinite number in every kind of contai
   }
 })
 
+/**
+ * Counts how often a walk reads an inherited property of an object with the key `watched`. If that
+ * property were an object, it would inherit itself, and the walk would never end.
+ */
+async function countInheritedReads (run: () => Promise<unknown>): Promise<number> {
+  let reads = 0
+  Reflect.defineProperty(Object.prototype, 'inherited', {
+    configurable: true,
+    enumerable: true,
+    get (this: object) { if (Object.hasOwn(this, 'watched')) reads++ },
+    set () {}
+  })
+  try {
+    await run()
+  } finally {
+    Reflect.deleteProperty(Object.prototype, 'inherited')
+  }
+  return reads
+}
+
+void t.test('ignores what a message inherits from Object.prototype', async (t) => {
+  const server = await startEcho(t, typed())
+  const frame = '{"watched":1}'
+  t.equal(await countInheritedReads(async () => t.equal(await ask(t, server, frame), frame)), 0)
+})
+
 void t.test('handleInvalid gets the reason, the frame and the decoded message', async (t) => {
   const problems: InvalidMessage[] = []
   const server = await startUntyped(t, {

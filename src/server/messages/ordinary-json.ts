@@ -30,7 +30,11 @@ function hasOrdinaryItems (items: readonly unknown[], levels: number): boolean {
 /** Twice as fast as a loop over `Object.keys`, because V8 knows where each field is. */
 function hasOrdinaryFields (fields: Fields, levels: number): boolean {
   // eslint-disable-next-line no-restricted-syntax -- no object with integer keys gets here
-  for (const key in fields) if (!isOrdinaryField(key, fields[key], levels)) return false
+  for (const key in fields) {
+    // V8 removes this call from a for...in loop, but not one of `Object.hasOwn`.
+    if (!Object.prototype.hasOwnProperty.call(fields, key)) continue
+    if (!isOrdinaryField(key, fields[key], levels)) return false
+  }
   return true
 }
 
