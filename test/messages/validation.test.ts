@@ -120,6 +120,17 @@ void t.test('ignores what a message inherits from Object.prototype', async (t) =
   t.equal(await countInheritedReads(async () => t.equal(await ask(t, server, frame), frame)), 0)
 })
 
+void t.test('does not scan a message for keys that it lacks, or that are allowed', async (t) => {
+  const ignoring = { onProtoPoisoning: 'ignore', onConstructorPoisoning: 'ignore' } as const
+  for (const [fastify, frame] of [
+    [{}, `{"watched":${'['.repeat(40)}${']'.repeat(40)}}`],
+    [ignoring, '{"watched":1,"constructor":1}']
+  ] as const) {
+    const server = await startEcho(t, typed(), { fastify })
+    t.equal(await countInheritedReads(async () => t.equal(await ask(t, server, frame), frame)), 0)
+  }
+})
+
 void t.test('handleInvalid gets the reason, the frame and the decoded message', async (t) => {
   const problems: InvalidMessage[] = []
   const server = await startUntyped(t, {
