@@ -1,6 +1,6 @@
 import { hash, randomInt } from 'node:crypto'
 import { FST_WEBSOCK_NO_ANSWER, FST_WEBSOCK_UNSENDABLE } from './errors.ts'
-import { clearUnrefTimer, type EventLoop } from './event-loop.ts'
+import { clearUnrefTimer, type EventLoop } from './scheduling/event-loop.ts'
 
 /** Returns the answer, or throws the reason why there is none. */
 export type Outcome = () => unknown

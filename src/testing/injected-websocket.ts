@@ -1,7 +1,7 @@
 import type { Duplex } from 'node:stream'
 import type { WebSocketLike } from '../client/types.ts'
 import {
-  buildClosePayload, InvalidClosing, readClosePayload
+  buildClosePayload, InvalidClosePayload, readClosePayload
 } from '../server/protocol/close-payload.ts'
 import { closeCodes } from '../wire/close-codes.ts'
 import { buildClientFrame, ServerFrames, type FrameKind, type WholeFrame } from './client-frames.ts'
@@ -93,7 +93,7 @@ export class InjectedWebSocket implements WebSocketLike {
   #receive ({ kind, payload }: WholeFrame): void {
     if (kind === 'close') {
       const closing = readClosePayload(payload)
-      if (!(closing instanceof InvalidClosing)) this.#closedWith = closing
+      if (!(closing instanceof InvalidClosePayload)) this.#closedWith = closing
       if (this.readyState === OPEN) this.#sendClose(payload)
     }
     if (this.readyState !== OPEN) return

@@ -1,5 +1,5 @@
-import { MAX_TIMER_MS } from '../server/event-loop.ts'
-import { nextTurn } from '../server/real-scheduling.ts'
+import { MAX_TIMER_MS } from '../server/scheduling/event-loop.ts'
+import { nextTurn } from '../server/scheduling/real-scheduling.ts'
 
 // Captured at import, so that the timeouts of the helpers still work under a user's fake timers.
 const { clearTimeout, setTimeout } = globalThis

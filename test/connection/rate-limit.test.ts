@@ -1,6 +1,6 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import t from 'tap'
-import { TokenBuckets } from '../../src/server/connection/rate-limit.ts'
+import { TokenBuckets } from '../../src/server/connection/receiving/rate-limit.ts'
 import type { WebsocketOptions } from '../../src/index.ts'
 import { startEndings } from '../helpers/endings.ts'
 import { closeFrame, frame, openRaw, text, wire, wireUntilClose } from '../helpers/raw.ts'

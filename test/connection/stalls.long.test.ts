@@ -1,7 +1,7 @@
 import { mock } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import t from 'tap'
-import { EventLoop } from '../../src/server/event-loop.ts'
+import { EventLoop } from '../../src/server/scheduling/event-loop.ts'
 import { ProgressTimeout } from '../../src/server/transport/progress.ts'
 import { connectRaw, handshake, openRaw, text, wire, wireUntilClose } from '../helpers/raw.ts'
 import { echo, startRoute, startServer, type Handler } from '../helpers/server.ts'

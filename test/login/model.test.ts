@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import t from 'tap'
-import type { Clock } from '../../src/server/event-loop.ts'
+import type { Clock } from '../../src/server/scheduling/event-loop.ts'
 import { findInternals } from '../../src/server/plugin/plugin.ts'
 import { injectWebSocket } from '../../src/testing/index.ts'
 import { ManualClock } from '../../src/testing/manual-clock.ts'

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 import { setImmediate as turn } from 'node:timers/promises'
 import t from 'tap'
-import { withBrokerTimeout } from '../../src/server/broker-timeout.ts'
+import { withBrokerTimeout } from '../../src/server/scheduling/broker-timeout.ts'
 
 void t.test('a response that arrived during a short stall beats the timeout', async (t) => {
   const server = createServer().listen(0, '127.0.0.1')

@@ -5,7 +5,7 @@ import {
   Cursor, type CursorSource, type Follower
 } from '../../src/server/pubsub/history/cursor.ts'
 import { EncodedEntry } from '../../src/server/pubsub/history/encoded-entry.ts'
-import { ThrottledLogger } from '../../src/server/throttled-logger.ts'
+import { ThrottledLogger } from '../../src/server/logging/throttled-logger.ts'
 import { usedMemory } from '../helpers/memory.ts'
 import { turns } from '../helpers/until.ts'
 

@@ -3,11 +3,11 @@ import {
   checkTopicName, isKeptTopic, resolveKeep, type KeptTopic
 } from '../../server/handler/topic.ts'
 import { show } from '../../server/options/check.ts'
-import { toPlainData } from '../../server/plain-data.ts'
+import { toPlainData } from '../../server/values/plain-data.ts'
 import { KEPT } from '../../server/pubsub/broker/envelope.ts'
 import { encodeKeptMessage } from '../../server/pubsub/history/kept-message.ts'
 import { dedupKeyOf, type MessageId } from '../../server/pubsub/history/message-id.ts'
-import { ThrottledLogger } from '../../server/throttled-logger.ts'
+import { ThrottledLogger } from '../../server/logging/throttled-logger.ts'
 import { topicKeyOf } from './frames.ts'
 import { MAX_PAYLOAD_BYTES } from './limits.ts'
 

@@ -1,4 +1,4 @@
-import { withTimeout } from '../../server/with-timeout.ts'
+import { withTimeout } from '../../server/scheduling/with-timeout.ts'
 import { BrokerProbe } from '../shared/broker-probe.ts'
 import { Batcher } from './batcher.ts'
 import { PostgresConnection, type PoolWithClient, type Query } from './connection.ts'

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import { withTimeout } from '../../server/with-timeout.ts'
+import { withTimeout } from '../../server/scheduling/with-timeout.ts'
 import type { PostgresConnection, Query } from './connection.ts'
 import { describeGrants, isLockTimeout, isPrivilegeError } from './explain-error.ts'
 import { buildSchemaSql, FORMAT, FUNCTION_NAMES, quoteIdentifier } from './schema.ts'

@@ -1,4 +1,4 @@
-import { copyUnpooled } from '../../server/bytes.ts'
+import { copyUnpooled } from '../../server/values/bytes.ts'
 
 const SLAB_BYTES = 64 * 1024
 const MAX_PACKED_BYTES = 4 * 1024

@@ -1,4 +1,4 @@
-import { hasFastKeys } from '../json-data.ts'
+import { hasFastKeys } from '../values/json-data.ts'
 
 type Fields = Readonly<Record<string, unknown>>
 

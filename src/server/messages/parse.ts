@@ -1,4 +1,4 @@
-import type { DecodedValid, CallHeader } from '../connection/decoded.ts'
+import type { DecodedValid, CallHeader } from '../connection/receiving/decoded.ts'
 import { Mismatch, type Check } from '../schemas/check.ts'
 
 /** A message that has failed validation. With a header, its client awaits a reply. */

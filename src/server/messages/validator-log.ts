@@ -1,6 +1,6 @@
 import { messageOf } from '../foreign-value.ts'
-import type { Log } from '../log.ts'
-import { ThrottledLogger } from '../throttled-logger.ts'
+import type { Log } from '../logging/log.ts'
+import { ThrottledLogger } from '../logging/throttled-logger.ts'
 import { Mismatch, type Check } from '../schemas/check.ts'
 
 const MINUTE_MS = 60_000

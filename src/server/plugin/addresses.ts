@@ -1,4 +1,4 @@
-import type { ThrottledLogger } from '../throttled-logger.ts'
+import type { ThrottledLogger } from '../logging/throttled-logger.ts'
 
 /** A node name, a dot and a counter, as `createIdGenerator` joins them. */
 const GENERATED_ADDRESS = /^[\w-]{12}\.[0-9a-z]+$/

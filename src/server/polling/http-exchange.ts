@@ -1,6 +1,6 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
 import { POLLING_TYPE, RESPONSE_TIMEOUT_MS } from '../../wire/polling.ts'
-import type { EventLoop, TimerHandle } from '../event-loop.ts'
+import type { EventLoop, TimerHandle } from '../scheduling/event-loop.ts'
 import type { PollingCounters } from '../telemetry/telemetry.ts'
 
 /** What an exchange needs from the app. */

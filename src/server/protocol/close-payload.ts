@@ -4,14 +4,14 @@ import { MAX_CONTROL_FRAME_BYTES } from '../../wire/frame.ts'
 import { FIRST_BYTES, MASK_BIT } from './frame-header.ts'
 
 /** The content of a close frame. */
-export interface Closing {
+export interface ClosePayload {
   /** The close code, or 1005 if the frame had none. */
   readonly code: number
   readonly reason: string
 }
 
 /** Describes why a close frame is invalid, and which close code to respond with. */
-export class InvalidClosing {
+export class InvalidClosePayload {
   constructor (readonly code: number, readonly problem: string) {}
 }
 
@@ -19,14 +19,14 @@ export class InvalidClosing {
  * Parses the payload of a close frame (RFC 6455 §5.5.1, §7.4). The frame parser has already
  * rejected one-byte payloads.
  */
-export function readClosePayload (payload: Buffer): Closing | InvalidClosing {
+export function readClosePayload (payload: Buffer): ClosePayload | InvalidClosePayload {
   if (payload.length === 0) return { code: closeCodes.noCode, reason: '' }
   const code = payload.readUInt16BE()
   if (!isSendableCode(code)) {
-    return new InvalidClosing(closeCodes.protocolError, `a close frame with the code ${code}`)
+    return new InvalidClosePayload(closeCodes.protocolError, `a close frame with the code ${code}`)
   }
   if (!isUtf8(payload.subarray(2))) {
-    return new InvalidClosing(closeCodes.invalidPayload, 'a close reason that is not UTF-8')
+    return new InvalidClosePayload(closeCodes.invalidPayload, 'a close reason that is not UTF-8')
   }
   return { code, reason: payload.toString('utf8', 2) }
 }

@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer'
-import { copyUnpooled } from '../bytes.ts'
+import { copyUnpooled } from '../values/bytes.ts'
 
 const EMPTY: Buffer = Buffer.alloc(0)
 

@@ -1,5 +1,5 @@
 import type { Engine } from '../engine.ts'
-import type { ThrottledLogger } from '../throttled-logger.ts'
+import type { ThrottledLogger } from '../logging/throttled-logger.ts'
 import { KEPT, senderOf } from './broker/envelope.ts'
 import { databaseOf } from './broker/node-name.ts'
 import { parseEntry } from './history/broker-feed.ts'

@@ -1,4 +1,4 @@
-import { hasFastKeys, isPlainJson, MAX_DEPTH } from '../json-data.ts'
+import { hasFastKeys, isPlainJson, MAX_DEPTH } from '../values/json-data.ts'
 import type { Output } from './output.ts'
 
 /*

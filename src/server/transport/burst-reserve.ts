@@ -1,5 +1,5 @@
 import { getOrAdd } from '../maps.ts'
-import { QUEUED_OVERHEAD_BYTES, type Backlog } from './backlog.ts'
+import { QUEUED_OVERHEAD_BYTES, type SendBacklog } from './send-backlog.ts'
 import type { PreparedBatch } from './prepared-batch.ts'
 import { MAX_BATCH_BYTES } from './write-batcher.ts'
 
@@ -11,7 +11,7 @@ const BYTES_AFTER_EVICTION = MAX_BYTES * 7 / 8
 export interface ReservedBurst {
   /** Who the connection belongs to: its key of `maxConnectionsPerKey`, or else its address. */
   readonly client: string
-  readonly frames: Backlog<PreparedBatch>
+  readonly frames: SendBacklog<PreparedBatch>
   /** How fast the client has read since the burst began, in bytes per millisecond. */
   readonly speed: number
   /** Gives back all frames. */

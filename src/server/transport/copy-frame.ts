@@ -1,5 +1,5 @@
 import type { OutgoingFrame } from '../../wire/frame.ts'
-import { copyUnpooled } from '../bytes.ts'
+import { copyUnpooled } from '../values/bytes.ts'
 
 /** Returns a frame that stays valid when the buffer of the original is reused. */
 export function copyFrame (frame: OutgoingFrame): OutgoingFrame {

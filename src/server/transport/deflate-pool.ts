@@ -1,4 +1,4 @@
-import type { EventLoop, TimerHandle, TurnTask } from '../event-loop.ts'
+import type { EventLoop, TimerHandle, TurnTask } from '../scheduling/event-loop.ts'
 import { deflateInThreadPool, deflateMessage } from '../protocol/deflate.ts'
 
 /** Below this size, handing a message to another thread saves the main thread too little. */

@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream'
-import { StallAwareTimeout, type EventLoop } from '../event-loop.ts'
+import { StallAwareTimeout, type EventLoop } from '../scheduling/event-loop.ts'
 
 /** The write counters on the internal handle of a `net.Socket`. Other streams have no handle. */
 interface SocketHandle {

@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream'
-import type { EventLoop, TickTask } from '../event-loop.ts'
-import { QUEUED_OVERHEAD_BYTES } from './backlog.ts'
+import type { EventLoop, TickTask } from '../scheduling/event-loop.ts'
+import { QUEUED_OVERHEAD_BYTES } from './send-backlog.ts'
 import { readUnreadInput } from './unread-input.ts'
 
 /**

@@ -1,6 +1,6 @@
 // The global is a getter, which costs more than reading the clock.
 import { performance } from 'node:perf_hooks'
-import type { EventLoop, TurnTask } from '../event-loop.ts'
+import type { EventLoop, TurnTask } from '../scheduling/event-loop.ts'
 
 /** How long the input of one connection may take in one turn of the event loop. */
 const SLICE_MS = 5

@@ -1,6 +1,6 @@
 import { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import type { EventLoop, TickTask } from '../event-loop.ts'
+import type { EventLoop, TickTask } from '../scheduling/event-loop.ts'
 import { headerLength, MAX_HEADER_BYTES, writeHeader } from '../protocol/frame-header.ts'
 import { writeUtf8 } from '../protocol/short-text.ts'
 

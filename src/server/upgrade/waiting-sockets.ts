@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream'
-import { StallAwareTimeout } from '../event-loop.ts'
+import { StallAwareTimeout } from '../scheduling/event-loop.ts'
 import type { UpgradeContext } from './upgrade.ts'
 
 /**

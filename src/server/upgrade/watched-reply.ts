@@ -1,7 +1,7 @@
 import type { Duplex } from 'node:stream'
 import type { FastifyReply } from 'fastify'
-import type { CleanupTimeout } from '../event-loop.ts'
-import { writeLog } from '../log.ts'
+import type { CleanupTimeout } from '../scheduling/event-loop.ts'
+import { writeLog } from '../logging/log.ts'
 import { makeSettleable, markSent, type Settler } from './awaited-reply.ts'
 
 /** How an upgrade has ended without the 101. */

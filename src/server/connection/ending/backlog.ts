@@ -1,11 +1,11 @@
 import type { CloseFrame } from '../../handler/result.ts'
-import type { Log } from '../../log.ts'
-import { QUEUED_OVERHEAD_BYTES } from '../../transport/backlog.ts'
+import type { Log } from '../../logging/log.ts'
+import { QUEUED_OVERHEAD_BYTES } from '../../transport/send-backlog.ts'
 import type { Calls, Rejects } from '../calls.ts'
 import type { ConnectionCore } from '../core.ts'
-import type { ConnectionItem } from '../dispatch.ts'
+import type { ConnectionItem } from '../mailbox/dispatch.ts'
 import { logDroppedBacklog, type DropCause } from '../log.ts'
-import type { Receipts } from '../receipts.ts'
+import type { Receipts } from '../receiving/receipts.ts'
 import type { CountedBacklog } from './backlogs.ts'
 
 /** A generous estimate of a connection's own memory, with its request. */

@@ -1,5 +1,5 @@
 import { getHeapStatistics } from 'node:v8'
-import type { EventLoop, TickTask } from '../../event-loop.ts'
+import type { EventLoop, TickTask } from '../../scheduling/event-loop.ts'
 import { getOrAdd } from '../../maps.ts'
 
 const MIB = 1024 * 1024

@@ -1,5 +1,5 @@
 import type { Closing } from '../../handler/ref.ts'
-import type { Log } from '../../log.ts'
+import type { Log } from '../../logging/log.ts'
 import type { ObservedConnection } from '../../telemetry/telemetry.ts'
 import type { Rejects } from '../calls.ts'
 import type { ConnectionCore } from '../core.ts'

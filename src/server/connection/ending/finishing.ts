@@ -2,7 +2,7 @@ import type { CloseFrame } from '../../handler/result.ts'
 import type { Calls } from '../calls.ts'
 import type { ConnectionCore } from '../core.ts'
 import type { PendingQuestions } from '../pending-questions.ts'
-import type { Receipts } from '../receipts.ts'
+import type { Receipts } from '../receiving/receipts.ts'
 import type { Tasks } from '../tasks.ts'
 import type { WorkTimeout } from './work-timeout.ts'
 

@@ -1,4 +1,4 @@
-import type { AsyncContext } from '../../async-context.ts'
+import type { AsyncContext } from '../../scheduling/async-context.ts'
 import type { SystemMessage } from '../../handler/events.ts'
 import type { TerminateReason } from '../../lifecycle.ts'
 import type { BacklogOwner } from './backlog.ts'

@@ -1,4 +1,4 @@
-import { StallAwareTimeout, type EventLoop } from '../../event-loop.ts'
+import { StallAwareTimeout, type EventLoop } from '../../scheduling/event-loop.ts'
 
 /** How long the client's messages may take, unless a drain has a time limit of its own. */
 const MAX_MESSAGES_MS = 60_000

@@ -1,4 +1,4 @@
-import { copyString } from '../../bytes.ts'
+import { copyString } from '../../values/bytes.ts'
 import {
   FST_WEBSOCK_KEPT_TOPIC, FST_WEBSOCK_LIMIT_REACHED, FST_WEBSOCK_TOO_MANY_JOINS
 } from '../../errors.ts'

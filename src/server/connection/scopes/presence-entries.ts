@@ -1,4 +1,4 @@
-import { copyString } from '../../bytes.ts'
+import { copyString } from '../../values/bytes.ts'
 import type { ConnectionCore } from '../core.ts'
 import { Holdings, type Holding } from './holdings.ts'
 import type { Scope } from './scope.ts'

@@ -1,5 +1,5 @@
 import type { Connection } from '../../connection/connection.ts'
-import { writeLog } from '../../log.ts'
+import { writeLog } from '../../logging/log.ts'
 
 const DROPPED = 'a shutdown has dropped received messages: '
 const SET_FINISH = "to handle them, give their routes `shutdownMessages: 'finish'`"

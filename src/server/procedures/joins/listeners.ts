@@ -1,4 +1,4 @@
-import { copyString } from '../../bytes.ts'
+import { copyString } from '../../values/bytes.ts'
 import type { Topics } from '../../connection/ports.ts'
 import { Holdings, type Holding } from '../../connection/scopes/holdings.ts'
 import type { Scope } from '../../connection/scopes/scope.ts'

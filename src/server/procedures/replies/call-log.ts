@@ -1,6 +1,6 @@
 import type { FastifyBaseLogger } from 'fastify'
 import type { ReplyProblem, RequestRef } from '../../../wire/reply.ts'
-import { writeLog, type Log, type LogFields } from '../../log.ts'
+import { writeLog, type Log, type LogFields } from '../../logging/log.ts'
 
 /** The message for every error reply. */
 export const CALL_FAILED = 'a websocket request failed'

@@ -1,7 +1,7 @@
 import type { FastifyBaseLogger } from 'fastify'
 import type { OutgoingFrame } from '../../../wire/frame.ts'
 import type { ReplyProblem } from '../../../wire/reply.ts'
-import { writeLog, type Log, type LogFields } from '../../log.ts'
+import { writeLog, type Log, type LogFields } from '../../logging/log.ts'
 import { channels } from '../../telemetry/channels.ts'
 import type { JoinStats, MeteredRequest, RequestOutcome } from '../../telemetry/request-meter.ts'
 import type { ConnectionCore } from '../../connection/core.ts'
@@ -9,7 +9,7 @@ import { CallLog, logsDebug, CALL_FAILED } from './call-log.ts'
 import {
   applyPresenceLimit, applyTopicLimit, describeFailure, genericProblem, type Failure
 } from './problem.ts'
-import type { CallHeader } from '../../connection/decoded.ts'
+import type { CallHeader } from '../../connection/receiving/decoded.ts'
 import type { EncodeError } from '../compiled.ts'
 
 export interface ExchangeOwner extends ConnectionCore {

@@ -1,4 +1,4 @@
-import { copyString } from '../../bytes.ts'
+import { copyString } from '../../values/bytes.ts'
 import { topicTagOf } from '../../connection/scopes/topic-tag.ts'
 import { getOrAdd } from '../../maps.ts'
 

@@ -1,7 +1,7 @@
 import { compactIntegerKeys } from '../../../wire/integer-keys.ts'
 import { FST_WEBSOCK_UNSENDABLE } from '../../errors.ts'
 import { looksThenable, messageOf, toJson } from '../../foreign-value.ts'
-import { findField, isContainer } from '../../lost-values.ts'
+import { findField, isContainer } from '../../values/lost-values.ts'
 
 /** As in `markDates`, which reports what is deeper. */
 const MAX_DEPTH = 1000

@@ -3,7 +3,7 @@ const LATE_MS = 1_000
 
 /** Observes the engine calls that joins wait for, to tell a long queue from an outage. */
 export class CallBacklog {
-  /** See `Backlog.backlogMovedAt`. */
+  /** See `BrokerBacklog.backlogMovedAt`. */
   movedAt = -Infinity
   #pending = 0
 

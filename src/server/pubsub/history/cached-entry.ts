@@ -1,4 +1,4 @@
-import { compact } from '../../bytes.ts'
+import { compact } from '../../values/bytes.ts'
 import type { LogEntry } from '../../engine.ts'
 
 /**

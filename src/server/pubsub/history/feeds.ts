@@ -1,7 +1,7 @@
 import type { AddedMessage } from '../../engine.ts'
 import type { ResolvedOptions } from '../../options/options.ts'
 import type { KeptStats } from '../../telemetry/stats.ts'
-import type { ThrottledLogger } from '../../throttled-logger.ts'
+import type { ThrottledLogger } from '../../logging/throttled-logger.ts'
 import type { Bridge } from '../broker/bridge.ts'
 import { BrokerFeed } from './broker-feed.ts'
 import { HistoryCache } from './cache.ts'

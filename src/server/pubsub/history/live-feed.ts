@@ -1,5 +1,5 @@
 import type { LogPage } from '../../engine.ts'
-import { withTimeout } from '../../with-timeout.ts'
+import { withTimeout } from '../../scheduling/with-timeout.ts'
 import { senderOf } from '../broker/envelope.ts'
 import { Feed } from './feed.ts'
 

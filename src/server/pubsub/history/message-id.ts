@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto'
 import { FST_WEBSOCK_INVALID_OPTION } from '../../errors.ts'
 import { show } from '../../options/check.ts'
-import type { ThrottledLogger } from '../../throttled-logger.ts'
+import type { ThrottledLogger } from '../../logging/throttled-logger.ts'
 
 type MessageIdPart = string | number | null | undefined
 

@@ -1,4 +1,4 @@
-import { copyString } from '../../bytes.ts'
+import { copyString } from '../../values/bytes.ts'
 import { FST_WEBSOCK_UNTRACKABLE } from '../../errors.ts'
 import { getOrAdd } from '../../maps.ts'
 import { Budget } from './budget.ts'

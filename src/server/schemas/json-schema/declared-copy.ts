@@ -1,7 +1,7 @@
 import { isDate } from 'node:util/types'
 import { isRecord } from '../../../wire/objects.ts'
-import { formatDate } from '../../iso-date.ts'
-import { isIntegerKey, MANY_KEYS } from '../../json-data.ts'
+import { formatDate } from '../../values/iso-date.ts'
+import { isIntegerKey, MANY_KEYS } from '../../values/json-data.ts'
 import {
   allowsAnything, constrainsContainers, constrainsPrimitives, copyableMembersOf, followReferences,
   typesOf, withoutContent

@@ -1,14 +1,14 @@
-import { FST_WEBSOCK_INVALID_DELAY } from '../errors.ts'
+import { FST_WEBSOCK_INVALID_DELAY } from '../../errors.ts'
 import {
   clearUnrefTimer, MAX_TIMER_MS, type Clock, type EventLoop, type TimerHandle
-} from '../event-loop.ts'
-import type { ConnectionItem } from './dispatch.ts'
-import { checkDetail } from '../handler/result.ts'
-import type { Timer } from '../handler/context.ts'
+} from '../../scheduling/event-loop.ts'
+import type { ConnectionItem } from '../mailbox/dispatch.ts'
+import { checkDetail } from '../../handler/result.ts'
+import type { Timer } from '../../handler/context.ts'
 import { ClockWait, readTime, type WaitTimers } from './clock-wait.ts'
-import type { ConnectionCore } from './core.ts'
+import type { ConnectionCore } from '../core.ts'
 import { Deadlines } from './deadlines.ts'
-import { endings, type Ending } from './ending/ending.ts'
+import { endings, type Ending } from '../ending/ending.ts'
 
 export interface TimersOwner extends ConnectionCore {
   readonly termination: { expire (cause: Ending): void }

@@ -1,4 +1,4 @@
-export interface Backlog {
+export interface BrokerBacklog {
   /**
    * When the broker last responded late to one of this node's calls while others were pending, in
    * ms of `performance.now()`.
@@ -7,7 +7,7 @@ export interface Backlog {
 }
 
 /** What adjusts a join's wait for the broker. */
-export interface BrokerCondition extends Backlog {
+export interface BrokerCondition extends BrokerBacklog {
   /** How long the current outage has lasted. The wait is shorter by this much. */
   readonly outageMs: number
 }
@@ -45,7 +45,7 @@ const MAX_GRACE_PERIODS = 20
  * them would discard their work and add their retries to that queue, until none succeeds.
  */
 export class BrokerTimeout {
-  readonly #backlog: Backlog
+  readonly #backlog: BrokerBacklog
   readonly #deadline: () => number
   readonly #onTimeout: () => void
   readonly #startedAt = performance.now()
@@ -54,7 +54,7 @@ export class BrokerTimeout {
   #immediate: NodeJS.Immediate | undefined
 
   /** `deadline` returns ms of `performance.now()`. Its result may increase during the wait. */
-  constructor (backlog: Backlog, deadline: () => number, onTimeout: () => void) {
+  constructor (backlog: BrokerBacklog, deadline: () => number, onTimeout: () => void) {
     this.#backlog = backlog
     this.#deadline = deadline
     this.#onTimeout = onTimeout
@@ -87,7 +87,7 @@ export class BrokerTimeout {
 
 /** Settles like the promise, or rejects with `createError()` after a `BrokerTimeout`. */
 export function withBrokerTimeout<T> (
-  backlog: Backlog, deadline: () => number, promise: Promise<T>, createError: () => Error
+  backlog: BrokerBacklog, deadline: () => number, promise: Promise<T>, createError: () => Error
 ): Promise<T> {
   return new Promise((resolve, reject) => {
     const timeout = new BrokerTimeout(backlog, deadline, () => reject(createError()))

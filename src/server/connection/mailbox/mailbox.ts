@@ -1,6 +1,6 @@
-import type { AsyncContext } from '../async-context.ts'
-import type { EventLoop, TurnTask } from '../event-loop.ts'
-import type { ResolvedOptions } from '../options/options.ts'
+import type { AsyncContext } from '../../scheduling/async-context.ts'
+import type { EventLoop, TurnTask } from '../../scheduling/event-loop.ts'
+import type { ResolvedOptions } from '../../options/options.ts'
 
 export interface MailboxItem {
   /** The payload size of a received frame. Undefined for infos and system messages. */

@@ -1,14 +1,14 @@
-import { RENEWAL } from '../../wire/auth.ts'
-import { isSendableCode, MAX_REASON_BYTES } from '../../wire/close-codes.ts'
+import { RENEWAL } from '../../../wire/auth.ts'
+import { isSendableCode, MAX_REASON_BYTES } from '../../../wire/close-codes.ts'
 import {
   DEFAULT_PORTION, PAUSED, RESENDS, type Portion, type Receipt, type StatedLimit
-} from '../../wire/receipts.ts'
-import { isRetryable } from '../../wire/reconnect.ts'
-import type { CloseFrame } from '../handler/result.ts'
-import { RATE_LIMIT_OPTIONS, type RateLimit } from '../options/options.ts'
-import { MAX_BATCH_BYTES } from '../transport/write-batcher.ts'
-import type { ConnectionCore } from './core.ts'
-import type { ConnectionItem } from './dispatch.ts'
+} from '../../../wire/receipts.ts'
+import { isRetryable } from '../../../wire/reconnect.ts'
+import type { CloseFrame } from '../../handler/result.ts'
+import { RATE_LIMIT_OPTIONS, type RateLimit } from '../../options/options.ts'
+import { MAX_BATCH_BYTES } from '../../transport/write-batcher.ts'
+import type { ConnectionCore } from '../core.ts'
+import type { ConnectionItem } from '../mailbox/dispatch.ts'
 
 export interface ReceiptsOwner extends ConnectionCore {
   /** Whether `init` has succeeded. */

@@ -18,7 +18,7 @@ export const QUEUED_OVERHEAD_BYTES = 256
 const MIN_SLOTS_TO_COMPACT = 1024
 
 /** A FIFO queue of messages that a slow peer has no room for yet. */
-export class Backlog<Message extends QueuedMessage = QueuedMessage> {
+export class SendBacklog<Message extends QueuedMessage = QueuedMessage> {
   #messages: Array<Message | undefined> = []
   /** The index of the oldest message. Advancing it avoids the linear cost of `Array.shift`. */
   #head = 0

@@ -1,9 +1,9 @@
 import type { ConnectionItem } from './dispatch.ts'
 import type { Mailbox } from './mailbox.ts'
-import { flagKeys } from '../handler/events.ts'
+import { flagKeys } from '../../handler/events.ts'
 import type {
   DrainInfo, GapInfo, PresenceDiff, PresenceEntry, SystemMessage
-} from '../handler/events.ts'
+} from '../../handler/events.ts'
 
 /** Returns the coalescing key: queued messages with the same key share one mailbox item. */
 function keyOf ({ type, info }: SystemMessage): string {

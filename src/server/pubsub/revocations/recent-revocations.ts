@@ -1,4 +1,4 @@
-import { copyString } from '../../bytes.ts'
+import { copyString } from '../../values/bytes.ts'
 import { MAX_TOPIC_LENGTH } from '../../handler/topic.ts'
 import { setNewest } from '../../maps.ts'
 

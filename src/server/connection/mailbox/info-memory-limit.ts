@@ -1,5 +1,5 @@
-import { StallAwareTimeout } from '../event-loop.ts'
-import type { ConnectionCore } from './core.ts'
+import { StallAwareTimeout } from '../../scheduling/event-loop.ts'
+import type { ConnectionCore } from '../core.ts'
 import type { ConnectionItem } from './dispatch.ts'
 import { estimateSize } from './estimate-size.ts'
 

@@ -1,7 +1,7 @@
 import { inspect, types } from 'node:util'
-import { FST_WEBSOCK_INVALID_TIME } from '../errors.ts'
-import { MAX_TIMER_MS, type EventLoop } from '../event-loop.ts'
-import type { Timer } from '../handler/context.ts'
+import { FST_WEBSOCK_INVALID_TIME } from '../../errors.ts'
+import { MAX_TIMER_MS, type EventLoop } from '../../scheduling/event-loop.ts'
+import type { Timer } from '../../handler/context.ts'
 import { startRealInterval, stopRealInterval } from './real-interval.ts'
 
 /** March 1973. A smaller number is almost certainly a delay, or a time in seconds. */

@@ -1,4 +1,4 @@
-import { ignoreRejection, isThenable, textOf } from './foreign-value.ts'
+import { ignoreRejection, isThenable, textOf } from '../foreign-value.ts'
 
 export type LogLevel = 'error' | 'warn' | 'info' | 'debug' | 'trace'
 

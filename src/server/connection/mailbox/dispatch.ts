@@ -1,13 +1,13 @@
-import type { OutgoingFrame } from '../../wire/frame.ts'
-import { copyUnpooled } from '../bytes.ts'
-import { callAndFinally } from '../foreign-value.ts'
-import type { AnyContext } from '../handler/context.ts'
-import type { AnyHandler } from '../handler/handler.ts'
-import type { CALLBACKS, TerminateReason } from '../lifecycle.ts'
-import { copyFrame } from '../transport/copy-frame.ts'
-import type { CallItem } from './calls.ts'
+import type { OutgoingFrame } from '../../../wire/frame.ts'
+import { copyUnpooled } from '../../values/bytes.ts'
+import { callAndFinally } from '../../foreign-value.ts'
+import type { AnyContext } from '../../handler/context.ts'
+import type { AnyHandler } from '../../handler/handler.ts'
+import type { CALLBACKS, TerminateReason } from '../../lifecycle.ts'
+import { copyFrame } from '../../transport/copy-frame.ts'
+import type { CallItem } from '../calls.ts'
 import type { MailboxItem } from './mailbox.ts'
-import type { Result } from '../handler/result.ts'
+import type { Result } from '../../handler/result.ts'
 
 type Callback = Exclude<(typeof CALLBACKS)[number], 'handleInvalid' | 'terminate'>
 

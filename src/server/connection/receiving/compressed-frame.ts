@@ -1,5 +1,5 @@
-import { inflateAgain } from '../protocol/deflate.ts'
-import type { MessagePart, RouteContext } from './ports.ts'
+import { inflateAgain } from '../../protocol/deflate.ts'
+import type { MessagePart, RouteContext } from '../ports.ts'
 
 /**
  * A valid frame that waits in a full mailbox in the form in which it arrived.

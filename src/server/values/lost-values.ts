@@ -1,8 +1,8 @@
 import { isMap, isPromise, isSet } from 'node:util/types'
-import { isObject } from '../wire/objects.ts'
-import { describeLoss, lossOf, visitLosses } from '../wire/values.ts'
-import { ignoreRejection, isPlainObject, toJson } from './foreign-value.ts'
-import type { ThrottledLogger } from './throttled-logger.ts'
+import { isObject } from '../../wire/objects.ts'
+import { describeLoss, lossOf, visitLosses } from '../../wire/values.ts'
+import { ignoreRejection, isPlainObject, toJson } from '../foreign-value.ts'
+import type { ThrottledLogger } from '../logging/throttled-logger.ts'
 
 /** Getters and `toJSON` may create new objects at each level, so a search needs a limit. */
 const MAX_SEARCHED_OBJECTS = 100_000

@@ -1,4 +1,4 @@
-import type { Timer } from '../handler/context.ts'
+import type { Timer } from '../../handler/context.ts'
 import { ClockWait, type WaitTimers } from './clock-wait.ts'
 import { DeadlineHeap, type HeapEntry } from './deadline-heap.ts'
 

@@ -1,9 +1,9 @@
 import { isDate } from 'node:util/types'
-import type { MarkTree } from '../wire/dates.ts'
-import { compactIntegerKeys, copyFields } from '../wire/integer-keys.ts'
-import { isObject } from '../wire/objects.ts'
-import { classOf } from '../wire/values.ts'
-import { copyItems } from './foreign-value.ts'
+import type { MarkTree } from '../../wire/dates.ts'
+import { compactIntegerKeys, copyFields } from '../../wire/integer-keys.ts'
+import { isObject } from '../../wire/objects.ts'
+import { classOf } from '../../wire/values.ts'
+import { copyItems } from '../foreign-value.ts'
 import { formatDate, hasBuiltInJson } from './iso-date.ts'
 
 type Fields = Record<string, unknown>

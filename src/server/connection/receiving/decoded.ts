@@ -1,6 +1,6 @@
-import type { ProcedureKind } from '../../wire/procedure.ts'
-import type { ReplyProblem, RequestRef } from '../../wire/reply.ts'
-import type { InvalidMessage } from '../lifecycle.ts'
+import type { ProcedureKind } from '../../../wire/procedure.ts'
+import type { ReplyProblem, RequestRef } from '../../../wire/reply.ts'
+import type { InvalidMessage } from '../../lifecycle.ts'
 
 /** What the library reads from a call before it runs the handler. */
 export interface CallHeader {

@@ -1,7 +1,7 @@
-import { TEXT_PING } from '../../wire/text-ping.ts'
+import { TEXT_PING } from '../../../wire/text-ping.ts'
 import { CompressedFrame } from './compressed-frame.ts'
-import type { PendingQuestions } from './pending-questions.ts'
-import type { ConnectionOptions, MessagePart, RouteContext } from './ports.ts'
+import type { PendingQuestions } from '../pending-questions.ts'
+import type { ConnectionOptions, MessagePart, RouteContext } from '../ports.ts'
 
 export interface Receiver {
   /** Undefined before the first `ws.ask`. */

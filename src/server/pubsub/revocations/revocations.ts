@@ -4,8 +4,8 @@ import { FST_WEBSOCK_UNCONFIRMED } from '../../errors.ts'
 import type { RevokeReason } from '../../handler/events.ts'
 import type { KeptTopic } from '../../handler/topic.ts'
 import { setNewest } from '../../maps.ts'
-import type { ThrottledLogger } from '../../throttled-logger.ts'
-import { withTimeout } from '../../with-timeout.ts'
+import type { ThrottledLogger } from '../../logging/throttled-logger.ts'
+import { withTimeout } from '../../scheduling/with-timeout.ts'
 import type { Bridge } from '../broker/bridge.ts'
 import {
   channelOf, encodeNotice, END, endTopicOf, nameOf, PRESENCE, TOPIC
@@ -15,7 +15,7 @@ import { Confirmations } from './confirmations.ts'
 import { RecentRevocations } from './recent-revocations.ts'
 import { readReason, toError, validFieldsOf } from './revoke-reason.ts'
 
-export interface EndingsOwner {
+export interface RevocationsOwner {
   readonly node: string
   readonly log: ThrottledLogger
   readonly sender: Sender
@@ -55,10 +55,10 @@ const UNKNOWN_NODE = 'one that only other nodes have heard'
  * Ends the subscriptions to a topic on all nodes: `app.websock.revoke` and `endJoins`. The README
  * of this folder explains the messages.
  */
-export class Endings {
+export class Revocations {
   readonly recent = new RecentRevocations()
   readonly confirmations: Confirmations
-  readonly #pubsub: EndingsOwner
+  readonly #pubsub: RevocationsOwner
   readonly #bridge: Bridge | undefined
   /** What a shutdown waits for: ends that have not been sent, and unconfirmed revocations. */
   readonly #pending = new Set<Promise<unknown>>()
@@ -68,7 +68,7 @@ export class Endings {
   /** Shared, because a job may revoke thousands of topics while it starts. */
   #nextPoll: Promise<void> | undefined
 
-  constructor (pubsub: EndingsOwner, bridge: Bridge | undefined) {
+  constructor (pubsub: RevocationsOwner, bridge: Bridge | undefined) {
     this.#pubsub = pubsub
     this.#bridge = bridge
     this.confirmations = new Confirmations(pubsub.sender)

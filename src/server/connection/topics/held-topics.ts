@@ -1,4 +1,4 @@
-import type { ConnectionItem } from './dispatch.ts'
+import type { ConnectionItem } from '../mailbox/dispatch.ts'
 
 interface Held {
   /** True after an unsubscribe or a revocation, which may reject a client after its check. */

@@ -1,6 +1,6 @@
-import { MAX_TIMER_MS } from '../event-loop.ts'
-import { RATE_LIMIT_OPTIONS, type RateLimit } from '../options/options.ts'
-import type { TimeSlice } from '../transport/time-slice.ts'
+import { MAX_TIMER_MS } from '../../scheduling/event-loop.ts'
+import { RATE_LIMIT_OPTIONS, type RateLimit } from '../../options/options.ts'
+import type { TimeSlice } from '../../transport/time-slice.ts'
 
 /** The rate limit of one connection. */
 export class RateLimiter {

@@ -1,10 +1,10 @@
-import { closeCodes, MAX_REASON_BYTES } from '../../wire/close-codes.ts'
-import { READY_TIMEOUT_MS } from '../broker-timeout.ts'
-import { copyString } from '../bytes.ts'
-import { FST_WEBSOCK_UNSUBSCRIBED } from '../errors.ts'
-import type { CloseFrame } from '../handler/result.ts'
-import type { ConnectionCore } from './core.ts'
-import type { MessageGroup, TopicSubscriber } from './ports.ts'
+import { closeCodes, MAX_REASON_BYTES } from '../../../wire/close-codes.ts'
+import { READY_TIMEOUT_MS } from '../../scheduling/broker-timeout.ts'
+import { copyString } from '../../values/bytes.ts'
+import { FST_WEBSOCK_UNSUBSCRIBED } from '../../errors.ts'
+import type { CloseFrame } from '../../handler/result.ts'
+import type { ConnectionCore } from '../core.ts'
+import type { MessageGroup, TopicSubscriber } from '../ports.ts'
 
 export interface RevokerOwner extends ConnectionCore {
   readonly requestedAt: number

@@ -1,10 +1,10 @@
 import { isAnyArrayBuffer, isBoxedPrimitive, isDate, isMap, isSet } from 'node:util/types'
-import { PingFrame } from '../wire/frame.ts'
-import { copyFields } from '../wire/integer-keys.ts'
-import { isObject, keysOf } from '../wire/objects.ts'
-import { lossOf } from '../wire/values.ts'
-import { FST_WEBSOCK_UNSENDABLE } from './errors.ts'
-import { copyItems, isPlainObject, messageOf, toJson } from './foreign-value.ts'
+import { PingFrame } from '../../wire/frame.ts'
+import { copyFields } from '../../wire/integer-keys.ts'
+import { isObject, keysOf } from '../../wire/objects.ts'
+import { lossOf } from '../../wire/values.ts'
+import { FST_WEBSOCK_UNSENDABLE } from '../errors.ts'
+import { copyItems, isPlainObject, messageOf, toJson } from '../foreign-value.ts'
 import { findField, releasePromises } from './lost-values.ts'
 
 type Fields = Record<string, unknown>

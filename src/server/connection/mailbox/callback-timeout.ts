@@ -1,8 +1,8 @@
-import type { AsyncContext } from '../async-context.ts'
-import { FST_WEBSOCK_CALLBACK_TIMEOUT } from '../errors.ts'
-import { ProgressTimeout, SLOW_PEER_MS } from '../transport/progress.ts'
-import { closeCodes } from '../../wire/close-codes.ts'
-import type { ConnectionCore } from './core.ts'
+import type { AsyncContext } from '../../scheduling/async-context.ts'
+import { FST_WEBSOCK_CALLBACK_TIMEOUT } from '../../errors.ts'
+import { ProgressTimeout, SLOW_PEER_MS } from '../../transport/progress.ts'
+import { closeCodes } from '../../../wire/close-codes.ts'
+import type { ConnectionCore } from '../core.ts'
 import type { ConnectionItem } from './dispatch.ts'
 
 export interface CallbackTimeoutOwner extends ConnectionCore, Pick<AsyncContext, 'enter'> {

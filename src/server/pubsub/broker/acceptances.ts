@@ -16,7 +16,7 @@ interface Flush {
  * Publications are handed to the engine in the order in which they were added. Two counters
  * therefore identify each of them, and nothing is stored for one that nobody waits for.
  */
-export class Receipts {
+export class Acceptances {
   #added = 0
   #taken = 0
   #settled = 0
