@@ -25,13 +25,14 @@ export const MAX_CONTROL_FRAME_BYTES = 125
 
 /** A ping to send. Created by {@link pingFrame}. */
 export class PingFrame {
+  /** The payload, at most 125 bytes. */
+  readonly data: string | Uint8Array
   /** The kind of frame. */
   readonly opcode = 'ping'
 
-  constructor (
-    /** The payload, at most 125 bytes. */
-    readonly data: string | Uint8Array
-  ) {}
+  constructor (data: string | Uint8Array) {
+    this.data = data
+  }
 }
 
 /**

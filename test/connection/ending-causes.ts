@@ -159,6 +159,7 @@ export const CAUSES: Readonly<Record<string, Cause>> = {
 
 /** One connection with a subscription and `ws.revokeOn`. The message `write` awaits `finish`. */
 export class Scene {
+  readonly clock: FrozenClock
   readonly network = new MemoryNetwork()
   readonly handled: string[] = []
   readonly reasons: string[] = []
@@ -168,7 +169,9 @@ export class Scene {
   readonly #written = gate()
   #logs: Array<Record<string, unknown>> = []
 
-  constructor (readonly clock: FrozenClock) {}
+  constructor (clock: FrozenClock) {
+    this.clock = clock
+  }
 
   async start (t: Test, options: WebsockOptions, hasReceipts: boolean): Promise<this> {
     const { app, logs } = await startRoute(t, {

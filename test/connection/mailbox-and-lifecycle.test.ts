@@ -46,6 +46,7 @@ function deliver (subject: Tested, log: string[], { n, actions }: Scripted): voi
 
 /** A model of the mailbox: a simple array. */
 class MailboxModel {
+  readonly limits: Limits
   readonly log: string[] = []
   waiting: Scripted[] = []
   staged: Scripted[] = []
@@ -53,7 +54,9 @@ class MailboxModel {
   full = false
   closed = false
 
-  constructor (readonly limits: Limits) {}
+  constructor (limits: Limits) {
+    this.limits = limits
+  }
 
   /** The fraction of the tighter limit that the queued frames use. */
   get load (): number {

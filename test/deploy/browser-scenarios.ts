@@ -97,7 +97,11 @@ export async function leaveDuringShutdown (
 }
 
 export class Tab {
-  constructor (readonly evaluate: Evaluate) {}
+  readonly evaluate: Evaluate
+
+  constructor (evaluate: Evaluate) {
+    this.evaluate = evaluate
+  }
 
   /** Calls an export of `page.ts`. */
   async call<Name extends keyof typeof Page> (

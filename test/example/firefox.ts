@@ -61,7 +61,13 @@ export class Firefox {
 }
 
 export class FirefoxPage {
-  constructor (readonly firefox: Firefox, readonly context: string) {}
+  readonly firefox: Firefox
+  readonly context: string
+
+  constructor (firefox: Firefox, context: string) {
+    this.firefox = firefox
+    this.context = context
+  }
 
   async goTo (url: string): Promise<void> {
     const { context } = this

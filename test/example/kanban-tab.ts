@@ -24,11 +24,17 @@ const HOLDABLE_TIMEOUTS = `{
 
 /** A browser tab with the kanban app. It reaches the server through its own proxy. */
 export class KanbanTab {
+  readonly page: Page
+  readonly network: Proxy
+  readonly problems: string[]
   /** The JSON frames of its WebSockets. */
   readonly sent: any[] = []
   readonly received: any[] = []
 
-  constructor (readonly page: Page, readonly network: Proxy, readonly problems: string[]) {
+  constructor (page: Page, network: Proxy, problems: string[]) {
+    this.page = page
+    this.network = network
+    this.problems = problems
     const recordIn = (frames: unknown[]) => ({ payload }: { payload: string | Buffer }) => {
       if (String(payload).startsWith('{')) frames.push(JSON.parse(String(payload)))
     }

@@ -51,9 +51,16 @@ const NATS: Program = {
 
 /** A broker in a separate process, on a free port of 127.0.0.1, without persistence. */
 export class Broker {
+  readonly program: Program
+  readonly port: number
+  readonly folder: string
   #child: ChildProcess | undefined
 
-  constructor (readonly program: Program, readonly port: number, readonly folder: string) {}
+  constructor (program: Program, port: number, folder: string) {
+    this.program = program
+    this.port = port
+    this.folder = folder
+  }
 
   /** The process id. Undefined while the broker is not running. */
   get pid (): number | undefined { return this.#child?.pid }

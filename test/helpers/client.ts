@@ -11,6 +11,7 @@ export type Data = string | Buffer
 
 /** A ws client whose `next()` rejects when the socket closes, and after 20 s. */
 export class Client {
+  readonly socket: WebSocket
   /** Resolves with the code and reason. The code is 1006 when TCP ended without a close frame. */
   readonly closed: Promise<Closed>
   readonly received: Data[] = []
@@ -18,7 +19,8 @@ export class Client {
   #taken = 0
   #closed: Closed | undefined
 
-  constructor (readonly socket: WebSocket) {
+  constructor (socket: WebSocket) {
+    this.socket = socket
     socket.on('message', (data: Buffer, binary: boolean) => {
       this.received.push(binary ? data : data.toString())
       this.#changes.check()

@@ -19,6 +19,9 @@ interface Publication { readonly from: number, readonly n: number, readonly at: 
 interface Period { readonly from: number, readonly to: number }
 
 class Session {
+  readonly node: ServerProcess
+  readonly topic: number
+  readonly name: string
   readonly socket: WebSocket
   readonly received: Publication[] = []
   readonly gaps: Period[] = []
@@ -27,7 +30,10 @@ class Session {
   readyAt = Infinity
   closedAt = Infinity
 
-  constructor (readonly node: ServerProcess, readonly topic: number, readonly name: string) {
+  constructor (node: ServerProcess, topic: number, name: string) {
+    this.node = node
+    this.topic = topic
+    this.name = name
     const url = `ws://127.0.0.1:${node.port}/${topic}?name=${name}`
     this.socket = new WebSocket(url, { perMessageDeflate: false })
     this.socket.on('error', () => {}).on('close', () => { this.closedAt = Date.now() })
@@ -50,6 +56,7 @@ class Session {
 
 /** Nodes that publish continuously to their clients while tests inject node and broker faults. */
 export class FaultyCluster extends FaultyNodes {
+  readonly clients: number
   readonly sessions: Session[] = []
   /** The fault-free periods. */
   readonly windows: Period[] = []
@@ -61,8 +68,9 @@ export class FaultyCluster extends FaultyNodes {
   readonly #random = randomFrom(FUZZ_SEED)
   #openedAt = 0
 
-  constructor (t: Teardown, broker: FaultyBroker, readonly clients: number) {
+  constructor (t: Teardown, broker: FaultyBroker, clients: number) {
     super(t, broker, 'cluster-node.js')
+    this.clients = clients
     t.teardown(() => { for (const { socket } of this.sessions) socket.terminate() })
   }
 

@@ -163,15 +163,23 @@ async function createPath (t: Teardown, { name, ports, env }: FaultyBroker) {
 
 /** Fixture processes that share a broker, each through its own proxies. */
 export class FaultyNodes {
+  readonly t: Teardown
+  readonly broker: FaultyBroker
+  readonly fixture: string
+  readonly env: Readonly<Record<string, string>>
   readonly nodes: ServerProcess[] = []
   readonly paths: Array<Awaited<ReturnType<typeof createPath>>> = []
   /** When nodes were killed, by process id. */
   readonly diedAt = new Map<number, number>()
 
   constructor (
-    readonly t: Teardown, readonly broker: FaultyBroker, readonly fixture: string,
-    readonly env: Readonly<Record<string, string>> = {}
-  ) {}
+    t: Teardown, broker: FaultyBroker, fixture: string, env: Readonly<Record<string, string>> = {}
+  ) {
+    this.t = t
+    this.broker = broker
+    this.fixture = fixture
+    this.env = env
+  }
 
   async open (count: number): Promise<void> {
     for (let index = 0; index < count; index++) {

@@ -17,11 +17,14 @@ type StartEngine = () => Promise<unknown>
 
 /** Nodes in this process that form one network. */
 export class GossipNetwork {
+  readonly nodes: readonly GossipServer[]
   /** For each node, how many barriers it has received from each other node. */
   readonly #passed: number[][] = []
   #barriers = 0
 
-  constructor (readonly nodes: readonly GossipServer[]) {}
+  constructor (nodes: readonly GossipServer[]) {
+    this.nodes = nodes
+  }
 
   static async start (
     t: Teardown, engines: readonly StartEngine[], options: GossipOptions

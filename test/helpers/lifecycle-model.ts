@@ -31,6 +31,7 @@ const FAILURES = ['throw', 'no result', 'bad code']
  * states, and the frames on the wire. Of the receipts, it predicts only the final one.
  */
 export class LifeModel {
+  readonly shutdown: Shutdown
   readonly log: string[] = []
   readonly wire: string[] = []
   running: MailboxItem | undefined
@@ -56,7 +57,9 @@ export class LifeModel {
   /** True while frames can be sent: the peer has not closed, but it may have sent FIN. */
   #open = true
 
-  constructor (readonly shutdown: Shutdown) {}
+  constructor (shutdown: Shutdown) {
+    this.shutdown = shutdown
+  }
 
   get hasBacklog (): boolean { return this.#waiting.length > 0 }
 

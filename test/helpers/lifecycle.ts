@@ -17,12 +17,15 @@ interface Plan {
 
 /** The scripts of one connection's handler, and a record of its calls. */
 class Trace {
+  readonly plan: Plan
   readonly scripts = new Map<string, Script>()
   readonly log: string[] = []
   ws: any
   release = (): void => {}
 
-  constructor (readonly plan: Plan) {}
+  constructor (plan: Plan) {
+    this.plan = plan
+  }
 
   /** The body of each callback. */
   call (kind: string, id: string, state: unknown, ws: any): any {
@@ -42,11 +45,13 @@ class Trace {
 
 /** Owns the server under test, and starts a new one after a drain. */
 export class World {
+  readonly t: Teardown
   readonly traces: Trace[] = []
   readonly receiptsParameter: string
   server: Promise<TestServer> | undefined
 
-  constructor (readonly t: Teardown) {
+  constructor (t: Teardown) {
+    this.t = t
     this.receiptsParameter = askForReceipts(t, TOKEN)
   }
 
@@ -140,6 +145,9 @@ export async function runPlan (world: World, plan: Plan) {
 const BY_THE_CLIENT = ['packet', 'unmasked', 'bad text', 'request', 'close', 'fin', 'reset']
 
 class Life {
+  readonly server: TestServer
+  readonly trace: Trace
+  readonly client: RawClient
   readonly model: LifeModel
   drained: Promise<unknown> | undefined
   #ids = 0
@@ -147,7 +155,10 @@ class Life {
   /** What `#unreadBytes` must not count: the handshake, and the bytes of earlier connections. */
   #offset = 0
 
-  constructor (readonly server: TestServer, readonly trace: Trace, readonly client: RawClient) {
+  constructor (server: TestServer, trace: Trace, client: RawClient) {
+    this.server = server
+    this.trace = trace
+    this.client = client
     this.model = new LifeModel(trace.plan.shutdown)
     client.socket.on('data', this.#confirmPause)
   }

@@ -14,12 +14,15 @@ import { until } from './until.ts'
 
 /** A PostgreSQL server with the superuser `test`, which needs no password. */
 export class PostgresServer {
+  readonly #broker: Broker
   #isFrozen = false
 
-  constructor (private readonly broker: Broker) {}
+  constructor (broker: Broker) {
+    this.#broker = broker
+  }
 
-  get port (): number { return this.broker.port }
-  get folder (): string { return this.broker.folder }
+  get port (): number { return this.#broker.port }
+  get folder (): string { return this.#broker.folder }
   get url (): string { return `postgres://test@127.0.0.1:${this.port}/postgres` }
 
   /** Runs SQL as the superuser, on a new connection. */
@@ -46,20 +49,20 @@ export class PostgresServer {
     return stdout
   }
 
-  start (): Promise<void> { return this.broker.start() }
+  start (): Promise<void> { return this.#broker.start() }
 
   /** Shuts down immediately. Unlike SIGKILL, that releases the server's shared memory. */
   async stop (): Promise<void> {
     if (this.#isFrozen) this.thaw()
-    this.broker.signal('SIGQUIT')
-    await this.broker.stop()
+    this.#broker.signal('SIGQUIT')
+    await this.#broker.stop()
   }
 
   /** Kills all processes of the server. */
   async crash (): Promise<void> {
-    await this.broker.freeze()
+    await this.#broker.freeze()
     const backends = this.#signalBackends('SIGKILL')
-    await this.broker.kill()
+    await this.#broker.kill()
     this.#isFrozen = false
     await until(() => backends.every((pid) => /^[ZX]?$/.test(statusOf(pid).state)))
   }
@@ -78,7 +81,7 @@ export class PostgresServer {
   /** Like `crash`, this needs /proc to find the server's processes. */
   async freeze (): Promise<void> {
     this.#isFrozen = true
-    await this.broker.freeze()
+    await this.#broker.freeze()
     const backends = this.#signalBackends('SIGSTOP')
     await until(() => backends.every((pid) => /^[TZX]?$/.test(statusOf(pid).state)))
   }
@@ -86,12 +89,12 @@ export class PostgresServer {
   thaw (): void {
     this.#isFrozen = false
     this.#signalBackends('SIGCONT')
-    this.broker.thaw()
+    this.#broker.thaw()
   }
 
   /** Returns the ids of the signalled processes, which are the children of this server. */
   #signalBackends (signal: NodeJS.Signals): number[] {
-    const { pid: server } = this.broker
+    const { pid: server } = this.#broker
     if (server === undefined) return []
     const backends = readdirSync('/proc').map(Number)
       .filter((pid) => pid > 0 && statusOf(pid).parent === server)

@@ -29,6 +29,7 @@ export function handshake (
 
 /** A TCP client that keeps all received bytes. */
 export class RawClient {
+  readonly socket: Socket
   readonly ended: Promise<void>
   /** The number of received bytes. Cheaper than `bytes.length`. */
   size = 0
@@ -41,7 +42,8 @@ export class RawClient {
   #restBytes = 0
   #needed = 1
 
-  constructor (readonly socket: Socket) {
+  constructor (socket: Socket) {
+    this.socket = socket
     socket.on('data', (chunk: Buffer) => {
       this.size += chunk.length
       this.#restBytes += chunk.length

@@ -56,12 +56,16 @@ export function countListeners (emitter: EventEmitter): Record<string, number> {
 }
 
 export class RedisAdmin {
-  constructor (private readonly client: ReturnType<typeof createRedis6>) {}
+  readonly #client: ReturnType<typeof createRedis6>
 
-  async ask<T> (...args: string[]): Promise<T> { return await this.client.sendCommand(args) as T }
+  constructor (client: ReturnType<typeof createRedis6>) {
+    this.#client = client
+  }
+
+  async ask<T> (...args: string[]): Promise<T> { return await this.#client.sendCommand(args) as T }
 
   async askBytes (args: Array<string | Buffer>): Promise<Buffer> {
-    return await this.client.sendCommand(args, { typeMapping: { 36: Buffer } }) as never
+    return await this.#client.sendCommand(args, { typeMapping: { 36: Buffer } }) as never
   }
 
   async countOthers (): Promise<number> {

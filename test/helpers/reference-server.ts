@@ -40,11 +40,16 @@ const ERROR_CODES: Readonly<Record<string, number>> = {
 
 /** One connection of the ws server. It handles messages in order, one at a time. */
 class Reference implements Answering {
+  readonly websocket: WebSocket
+  readonly life: Life
   #waiting: Work[] = []
   #busy = false
   #end: string | undefined
 
-  constructor (readonly websocket: WebSocket, readonly life: Life) {}
+  constructor (websocket: WebSocket, life: Life) {
+    this.websocket = websocket
+    this.life = life
+  }
 
   listen (): void {
     const record = (kind: string, data: Buffer, work: Work): void => this.#do(() => {

@@ -38,6 +38,7 @@ export function forkFixture (
  * format.
  */
 export class ServerProcess {
+  readonly child: ChildProcess
   /**
    * Resolves with the exit code, or null when the process was killed. By then, all its messages
    * have been received. Never resolves after `child.disconnect()`, as Node then omits `close`.
@@ -45,7 +46,8 @@ export class ServerProcess {
   readonly exited: Promise<number | null>
   port = 0
 
-  constructor (readonly child: ChildProcess) {
+  constructor (child: ChildProcess) {
+    this.child = child
     // Not `exit`, which Node can emit before it has read the last messages.
     this.exited = new Promise((resolve) => child.once('close', resolve))
   }

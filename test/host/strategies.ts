@@ -31,9 +31,11 @@ export function createStrategy (kind: StrategyKind, name: string, header: string
 }
 
 class HeaderStrategy {
+  readonly name: string
   readonly #header: string
 
-  constructor (readonly name: string, header: string) {
+  constructor (name: string, header: string) {
+    this.name = name
     this.#header = header
   }
 

@@ -27,6 +27,8 @@ const TAIL = Buffer.from([0, 0, 0xff, 0xff])
 
 /** A raw client that performs scripted steps, and summarizes what it receives. */
 export class Peer {
+  readonly address: Address
+  readonly habit: 'stubborn' | 'holds' | undefined
   readonly client: RawClient
   echoes = 0
   /** The close frame, and frames that a server may not send. */
@@ -39,7 +41,9 @@ export class Peer {
   #trickle: NodeJS.Timeout | undefined
 
   /** A `stubborn` peer never responds to a close frame. One that `holds` never sends a FIN. */
-  constructor (readonly address: Address, readonly habit?: 'stubborn' | 'holds') {
+  constructor (address: Address, habit?: 'stubborn' | 'holds') {
+    this.address = address
+    this.habit = habit
     const { host, port } = address
     this.client = new RawClient(
       connect({ host, port, allowHalfOpen: habit === 'holds', noDelay: true })

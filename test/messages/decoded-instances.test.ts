@@ -6,7 +6,11 @@ import { startUntyped, type Teardown, type TestServer } from '../helpers/server.
 /** Like a message of protobufjs, it inherits an enumerable reference to its schema. */
 class Message {
   static schemaReads = 0
-  constructor (readonly child: Message | undefined) {}
+  readonly child: Message | undefined
+
+  constructor (child: Message | undefined) {
+    this.child = child
+  }
 }
 
 Object.defineProperty(Message.prototype, '$type', {

@@ -49,9 +49,16 @@ function addRoutes (app: App, schema: object, library: Library): void {
 
 /** Asks the routes of one schema. Each method returns a value, or REJECTED. */
 class Routes {
+  readonly t: Test
+  readonly server: TestServer
+  readonly prefix: string
   readonly #clients = new Map<string, Client>()
 
-  constructor (readonly t: Test, readonly server: TestServer, readonly prefix: string) {}
+  constructor (t: Test, server: TestServer, prefix: string) {
+    this.t = t
+    this.server = server
+    this.prefix = prefix
+  }
 
   async restBody (value: unknown): Promise<unknown> {
     const result = await this.#post('/in', value)

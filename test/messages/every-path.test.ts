@@ -67,7 +67,11 @@ async function startSender (
 }
 
 class Entity {
-  constructor (readonly field: unknown) {}
+  readonly field: unknown
+
+  constructor (field: unknown) {
+    this.field = field
+  }
 }
 
 function randomValue (random: Random, depth = 0): unknown {

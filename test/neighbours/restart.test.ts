@@ -13,10 +13,12 @@ import { gate, until } from '../helpers/until.ts'
 
 /** A listening server that the test hands to one app after another. */
 class Host {
+  readonly t: Teardown
   readonly server = createServer((request, response) => this.#handle(request, response))
   #handle: RequestListener = () => {}
 
-  constructor (readonly t: Teardown) {
+  constructor (t: Teardown) {
+    this.t = t
     t.teardown(() => { this.server.close().closeAllConnections() })
   }
 

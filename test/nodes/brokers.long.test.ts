@@ -127,18 +127,20 @@ const BROKERS: Readonly<Record<string, Broker>> = {
 
 /** Two nodes, whose clients each send a job every TRAFFIC_MS. */
 class BusyShop extends Shop {
+  readonly #t: Test
   /** The number of the latest job of each client. Each has its own range. */
   readonly #lastJobs = new Map<Page, number>()
   readonly #timer = setInterval(() => this.#tick(), TRAFFIC_MS)
   ticks = 0
 
-  constructor (private readonly t: Test) {
+  constructor (t: Test) {
     super()
+    this.#t = t
     t.teardown(() => this.stopTraffic())
   }
 
   async open ({ url }: ShopNode, route: Route, query: Query) {
-    const page = new Page(this.t, url(pathOf(route, query)), { firstWaitMs: 50, maxWaitMs: 500 })
+    const page = new Page(this.#t, url(pathOf(route, query)), { firstWaitMs: 50, maxWaitMs: 500 })
     await until(() => page.price !== undefined)
     const base = (this.#lastJobs.size + 1) * 1_000_000
     this.#lastJobs.set(page, base)

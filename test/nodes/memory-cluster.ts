@@ -38,12 +38,14 @@ export function clusterTest (
 
 /** Nodes, clients and a broker that all communicate in memory, so no step races the clock. */
 export class MemoryCluster {
+  readonly clock: FrozenClock
   readonly shop = new Shop()
   readonly network: MemoryNetwork
   readonly #t: Test
   readonly #reportsLosses: boolean
 
-  constructor (t: Test, readonly clock: FrozenClock, options: ClusterOptions) {
+  constructor (t: Test, clock: FrozenClock, options: ClusterOptions) {
+    this.clock = clock
     this.#t = t
     this.network = new MemoryNetwork({ log: options.log })
     this.#reportsLosses = options.reportsLosses ?? true

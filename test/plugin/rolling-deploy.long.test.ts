@@ -24,6 +24,8 @@ const ledger = {
  * ones.
  */
 class PersistentClient {
+  readonly id: number
+  readonly url: string
   readonly #unconfirmed: string[] = []
   readonly over: Promise<void>
   sent = 0
@@ -31,7 +33,11 @@ class PersistentClient {
   /** True when the client has received an acknowledgement on its current connection. */
   served = false
 
-  constructor (readonly id: number, readonly url: string) { this.over = this.#run() }
+  constructor (id: number, url: string) {
+    this.id = id
+    this.url = url
+    this.over = this.#run()
+  }
 
   /**
    * Stops sending. `over` resolves when all messages are acknowledged, unless `unconfirmed` allows

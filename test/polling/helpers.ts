@@ -44,7 +44,13 @@ export async function post (
 
 /** A connection whose requests a test makes one by one. */
 export class RawConnection {
-  constructor (readonly url: string, readonly token: string) {}
+  readonly url: string
+  readonly token: string
+
+  constructor (url: string, token: string) {
+    this.url = url
+    this.token = token
+  }
 
   static async open (url: string): Promise<RawConnection> {
     const { status, body } = await post(url, 'open ')

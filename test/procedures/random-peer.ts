@@ -11,6 +11,7 @@ interface SentCall {
 
 /** A raw client that checks each frame against the calls that it has sent. */
 export class CheckingPeer {
+  readonly peer: Peer
   readonly calls = new Map<number, SentCall>()
   /** Every status that has ended a call. 200 stands for a result and for a clean end. */
   readonly statuses = new Set<number>()
@@ -18,7 +19,8 @@ export class CheckingPeer {
   /** The number of the newest broadcast, by `$topic` and sending node. */
   readonly #newest = new Map<string, number>()
 
-  constructor (readonly peer: Peer) {
+  constructor (peer: Peer) {
+    this.peer = peer
     peer.client.socket.on('message', (data) => {
       const violation = this.#receive(JSON.parse(String(data)))
       if (violation !== undefined) this.violations.push(`${violation}: ${String(data)}`)

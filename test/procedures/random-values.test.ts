@@ -32,11 +32,16 @@ const INPUT_FAULTS = [
 const OUTPUT_FAULTS = [...INPUT_FAULTS, () => () => {}, () => Symbol('s'), () => 1n]
 
 class Sampler {
+  readonly random: Random
+  readonly faults: ReadonlyArray<() => unknown>
   /** The path of the value that cannot arrive, such as `/f1/0`. */
   faultPath: string | undefined
   #keys = 0
 
-  constructor (readonly random: Random, readonly faults: ReadonlyArray<() => unknown>) {}
+  constructor (random: Random, faults: ReadonlyArray<() => unknown>) {
+    this.random = random
+    this.faults = faults
+  }
 
   object (path: string, depth: number): Sample {
     const fields = Array.from({ length: 1 + this.random(3) }, () => {

@@ -39,6 +39,9 @@ async function startNode (t: Test, app: RandomApp, network: MemoryNetwork) {
 }
 
 class Run {
+  readonly t: Test
+  readonly clock: FrozenClock
+  readonly random: Random
   readonly app = new RandomApp()
   readonly nodes: Array<Awaited<ReturnType<typeof startNode>>> = []
   readonly peers: CheckingPeer[] = []
@@ -47,7 +50,11 @@ class Run {
   readonly #network = new MemoryNetwork({ log: true })
   #lastNumber = 0
 
-  constructor (readonly t: Test, readonly clock: FrozenClock, readonly random: Random) {}
+  constructor (t: Test, clock: FrozenClock, random: Random) {
+    this.t = t
+    this.clock = clock
+    this.random = random
+  }
 
   get openPeers (): CheckingPeer[] { return this.peers.filter(({ isOpen }) => isOpen) }
 

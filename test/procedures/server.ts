@@ -31,9 +31,12 @@ export interface RouteSpec extends ServerOptions {
 
 /** A raw client, which shows exactly what is on the wire. */
 export class Peer {
+  readonly client: Client
   #barriers = 0
 
-  constructor (readonly client: Client) {}
+  constructor (client: Client) {
+    this.client = client
+  }
 
   send (message: unknown): void { this.client.send(message) }
   next (): Promise<any> { return this.client.nextJson() }

@@ -22,11 +22,15 @@ interface Write {
 
 /** Lets each user add items and edit one of their own, three calls at a time, until `stop`. */
 export class Traffic {
+  readonly listId: number
+  readonly users: readonly User[]
   readonly writes: Write[] = []
   readonly #loops: Array<Promise<void>>
   #isStopped = false
 
-  constructor (readonly listId: number, readonly users: readonly User[]) {
+  constructor (listId: number, users: readonly User[]) {
+    this.listId = listId
+    this.users = users
     this.#loops = users.map((user) => this.#run(user))
   }
 

@@ -11,7 +11,15 @@ const { setTimeout, setInterval, clearTimeout, clearInterval } = globalThis
 const { setTimeout: delay } = timerPromises
 
 class Timer {
-  constructor (readonly task: () => void, public dueAt: number, readonly intervalMs?: number) {}
+  readonly task: () => void
+  dueAt: number
+  readonly intervalMs: number | undefined
+
+  constructor (task: () => void, dueAt: number, intervalMs?: number) {
+    this.task = task
+    this.dueAt = dueAt
+    this.intervalMs = intervalMs
+  }
   ref (): this { return this }
   unref (): this { return this }
 }

@@ -30,6 +30,10 @@ type Seen = ReadonlyArray<Map<string, Set<number>>>
 
 /** A client that sends numbers with retries, is disconnected in many ways, and reconnects. */
 class Sender {
+  readonly nick: string
+  readonly topic: number
+  readonly random: Random
+  readonly seen: Seen
   readonly acknowledged: number[] = []
   /** The numbers whose requests were rejected, so that their outcome is unknown. */
   readonly failed: number[] = []
@@ -41,9 +45,12 @@ class Sender {
   readonly #client: Client<{ send: { n: number, ref?: string }, receive: Message }>
 
   constructor (
-    readonly nick: string, readonly topic: number, nodes: readonly ServerProcess[],
-    readonly random: Random, readonly seen: Seen
+    nick: string, topic: number, nodes: readonly ServerProcess[], random: Random, seen: Seen
   ) {
+    this.nick = nick
+    this.topic = topic
+    this.random = random
+    this.seen = seen
     const keep = (socket: WebSocket): void => {
       this.#socket = socket.on('close', (code) => { if (code === 1011) this.counts.failedInits++ })
     }

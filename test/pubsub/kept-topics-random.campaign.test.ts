@@ -47,11 +47,14 @@ void t.test('despite disconnects, clients receive every message or are notified'
 
 /** Numbered messages in two rooms. */
 class Publisher {
+  readonly server: TestServer
   sent = 0
   visits = 0
   readonly #numbers = new Map<string | undefined, number>()
 
-  constructor (readonly server: TestServer) {}
+  constructor (server: TestServer) {
+    this.server = server
+  }
 
   /** 0 for the position before the first message. */
   numberAt (position: string): number { return this.#numbers.get(position) ?? 0 }

@@ -41,13 +41,18 @@ interface View { readonly board: string, cards: Set<string>, joins: number }
 
 /** The clients of a cluster, and the store that their views must equal. */
 class Boards {
+  readonly t: Teardown
+  readonly cluster: FaultyNodes
+  readonly store: string
+  readonly random: Random
   readonly views: View[] = []
   added = 0
 
-  constructor (
-    readonly t: Teardown, readonly cluster: FaultyNodes, readonly store: string,
-    readonly random: Random
-  ) {
+  constructor (t: Teardown, cluster: FaultyNodes, store: string, random: Random) {
+    this.t = t
+    this.cluster = cluster
+    this.store = store
+    this.random = random
     for (const board of BOARDS) writeFileSync(join(store, board), '')
   }
 

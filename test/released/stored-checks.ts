@@ -73,11 +73,15 @@ export function toKeptTopic ({ name, keep }: StoredTopic): KeptTopic<Message> {
 
 /** The messages that one topic must have, with their positions. */
 class History {
+  readonly index: number
+  readonly topic: StoredTopic
   readonly positions: string[]
   readonly #messages: Message[]
   readonly #kept: KeptTopic<Message>
 
-  constructor (readonly index: number, readonly topic: StoredTopic, positions: readonly string[]) {
+  constructor (index: number, topic: StoredTopic, positions: readonly string[]) {
+    this.index = index
+    this.topic = topic
     this.positions = [...positions]
     this.#messages = [...topic.messages]
     this.#kept = toKeptTopic(topic)

@@ -47,9 +47,12 @@ interface Member {
 
 /** Runs each step on the real server and on the model. */
 class Room {
+  readonly server: () => TestServer
   readonly members: Member[] = []
 
-  constructor (readonly server: () => TestServer) {}
+  constructor (server: () => TestServer) {
+    this.server = server
+  }
 
   run (own: Member, { steps, push, stop = false }: Script): unknown {
     for (const step of steps) this.#do(step, own)

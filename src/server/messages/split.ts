@@ -12,7 +12,15 @@ const BYTES_PER_MESSAGE = 64
 
 /** One message of a frame, decoded but not yet validated. */
 export class Part {
-  constructor (readonly message: unknown, readonly batch: Batch, readonly index: number) {}
+  readonly message: unknown
+  readonly batch: Batch
+  readonly index: number
+
+  constructor (message: unknown, batch: Batch, index: number) {
+    this.message = message
+    this.batch = batch
+    this.index = index
+  }
 
   get frame (): string | Buffer { return this.batch.frame }
 }

@@ -12,7 +12,13 @@ export interface ClosePayload {
 
 /** Describes why a close frame is invalid, and which close code to respond with. */
 export class InvalidClosePayload {
-  constructor (readonly code: number, readonly problem: string) {}
+  readonly code: number
+  readonly problem: string
+
+  constructor (code: number, problem: string) {
+    this.code = code
+    this.problem = problem
+  }
 }
 
 /**

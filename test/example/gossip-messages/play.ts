@@ -108,11 +108,18 @@ export function simplify ([names, what, value, answer]: Step): Step[] {
 }
 
 class Script {
+  readonly t: Test
+  readonly network: GossipNetwork
+  readonly row: number
   readonly #clients = new Map<string, Client>()
   #key = ''
   #equal = 0
 
-  constructor (readonly t: Test, readonly network: GossipNetwork, readonly row: number) {}
+  constructor (t: Test, network: GossipNetwork, row: number) {
+    this.t = t
+    this.network = network
+    this.row = row
+  }
 
   async play (cast: Cast, steps: readonly Step[]): Promise<void> {
     for (const [who, payload] of Object.entries(cast)) await this.#do([who, 'connects', payload])

@@ -12,11 +12,14 @@ export interface Faults {
 
 /** The sockets of one `Proxy`, in the proxy process. */
 export class Forwarder {
+  faults: Faults
   readonly #links = new Set<Link>()
   readonly #server = createServer((client) => this.#accept(client))
   #isPaused = false
 
-  constructor (public faults: Faults) {}
+  constructor (faults: Faults) {
+    this.faults = faults
+  }
 
   /** Resolves with the port. */
   async listen (): Promise<number> {
@@ -108,16 +111,20 @@ export class Forwarder {
 
 /** A client's connection, and the one to the server unless the proxy was closed. */
 class Link {
+  readonly client: Socket
+  readonly #target: Socket | undefined
   isBlackHole: boolean
   readonly sockets: readonly Socket[]
 
-  constructor (readonly client: Socket, private readonly target: Socket | undefined) {
+  constructor (client: Socket, target: Socket | undefined) {
+    this.client = client
+    this.#target = target
     this.isBlackHole = target === undefined
     this.sockets = target === undefined ? [client] : [client, target]
   }
 
   get sourcePort (): number {
-    return this.target?.localPort ?? 0
+    return this.#target?.localPort ?? 0
   }
 
   reset (): void {

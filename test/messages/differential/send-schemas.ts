@@ -50,10 +50,13 @@ const ODD_VALUES: readonly unknown[] = [
 ]
 
 export class Generator {
+  readonly random: Random
   /** How often a getter of a value has been called. */
   reads = 0
 
-  constructor (readonly random: Random) {}
+  constructor (random: Random) {
+    this.random = random
+  }
 
   rootSchema (): Schema {
     const member = (kind: string): Schema => {

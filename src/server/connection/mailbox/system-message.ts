@@ -24,6 +24,7 @@ const MAX_TRANSIENT = 16_384
  * one presence diff per topic, and never has to reject one.
  */
 export class SystemItem implements ConnectionItem {
+  readonly key: string
   readonly isSystem = true
   readonly callback: (typeof SYSTEM_CALLBACKS)[SystemMessage['type']]
   /** Calls `done` of every gap that was coalesced into this item. */
@@ -33,7 +34,8 @@ export class SystemItem implements ConnectionItem {
   /** The coalesced presence diffs. Undefined until a second diff arrives. */
   #merged: Merged | undefined
 
-  constructor (message: SystemMessage, readonly key: string, pending: PendingSystemItems) {
+  constructor (message: SystemMessage, key: string, pending: PendingSystemItems) {
+    this.key = key
     this.#pending = pending
     this.callback = SYSTEM_CALLBACKS[message.type]
     this.#info = message.info

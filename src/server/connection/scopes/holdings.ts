@@ -3,15 +3,19 @@ import type { Held, Scope } from './scope.ts'
 
 /** The fact that one scope holds one key. The holdings of a key form a list, newest first. */
 export class Holding<Value> implements Held {
+  readonly table: Holdings<Value>
+  readonly key: string
+  readonly scope: Scope
+  readonly value: Value
   older: Holding<Value> | undefined
   newer: Holding<Value> | undefined
 
-  constructor (
-    readonly table: Holdings<Value>,
-    readonly key: string,
-    readonly scope: Scope,
-    readonly value: Value
-  ) {}
+  constructor (table: Holdings<Value>, key: string, scope: Scope, value: Value) {
+    this.table = table
+    this.key = key
+    this.scope = scope
+    this.value = value
+  }
 
   release (): void { this.table.release(this) }
 }

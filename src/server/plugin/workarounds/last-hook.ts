@@ -32,6 +32,9 @@ export function addLastHooks (route: RouteOptions, hooks: Partial<Record<HookNam
 }
 
 class LastHook {
+  readonly route: RouteOptions
+  readonly name: string
+  readonly hook: Hook
   isInstalled = false
   /**
    * Becomes the hook only when Fastify binds it. If a plugin sees it and wraps it, that wrapper is
@@ -47,7 +50,10 @@ class LastHook {
   /** The app's own value of the option. Never mutated, because routes can share an array. */
   #declared: unknown
 
-  constructor (readonly route: RouteOptions, readonly name: string, readonly hook: Hook) {
+  constructor (route: RouteOptions, name: string, hook: Hook) {
+    this.route = route
+    this.name = name
+    this.hook = hook
     placeholders.add(this.#placeholder)
   }
 

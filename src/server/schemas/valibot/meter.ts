@@ -164,6 +164,10 @@ const ROOT: Traits = {
 
 /** One run of a container or a union. It has no private members, which a copy would lack. */
 class Scope implements Config {
+  readonly budget: Budget | undefined
+  readonly parent: Scope | undefined
+  readonly traits: Traits
+  readonly dataset: Dataset
   readonly lang: unknown
   readonly message: unknown
   readonly abortPipeEarly: unknown
@@ -179,11 +183,15 @@ class Scope implements Config {
 
   constructor (
     config: Config,
-    readonly budget: Budget | undefined,
-    readonly parent: Scope | undefined,
-    readonly traits: Traits,
-    readonly dataset: Dataset
+    budget: Budget | undefined,
+    parent: Scope | undefined,
+    traits: Traits,
+    dataset: Dataset
   ) {
+    this.budget = budget
+    this.parent = parent
+    this.traits = traits
+    this.dataset = dataset
     this.lang = config.lang
     this.message = config.message
     this.abortPipeEarly = config.abortPipeEarly

@@ -32,6 +32,7 @@ interface Items {
 
 /** The state of one parse. */
 export class Meter {
+  readonly budget: Budget | undefined
   /** The innermost running container. */
   container: ZodPayload | undefined
   /** Set while the next schema to run is that of an item. */
@@ -47,7 +48,9 @@ export class Meter {
   failedMembers = 0
 
   /** @param budget Undefined for a value of the app. */
-  constructor (readonly budget: Budget | undefined) {}
+  constructor (budget: Budget | undefined) {
+    this.budget = budget
+  }
 }
 
 export interface MeteredContext { readonly websock: { readonly meter: Meter } }
