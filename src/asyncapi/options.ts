@@ -22,8 +22,7 @@ export interface AsyncApiOptions {
    * Returns the schema, URL and procedures to document for a route. Use it to convert schemas that
    * are not JSON Schema, to add descriptions, or to omit a procedure.
    *
-   * An omitted procedure can still be called. To convert zod 3, use a package such as
-   * `zod-to-json-schema`.
+   * An omitted procedure can still be called.
    */
   readonly transform?: (route: DescribedRoute) => {
     readonly schema: FastifySchema

@@ -11,7 +11,6 @@ import { startProgram } from '../helpers/example.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { listen, startServer } from '../helpers/server.ts'
 import { gate, untilAnswered } from '../helpers/until.ts'
-import { aliasOf, VERSIONS } from '../react/helpers.ts'
 import { namedBlocksOf, readPage } from './pages.ts'
 
 const skip = skipWithout('chromium')
@@ -164,32 +163,30 @@ void t.test('a file that two pages show is the same on both', async (t) => {
   t.strictSame(namedBlocksOf(pages).filter(({ name, text }) => text !== blocks.get(name)), [])
 })
 
-for (const version of VERSIONS) {
-  void t.test(`the page works with React ${version}`, { skip }, async (t) => {
-    const script = await bundle("import './main.tsx'", { alias: aliasOf(version) })
-    const { page, problems, network } = await open(t, script)
-    await shows(t, page, '[role=status]', ['Online'])
+void t.test('the page works with React', { skip }, async (t) => {
+  const script = await bundle("import './main.tsx'")
+  const { page, problems, network } = await open(t, script)
+  await shows(t, page, '[role=status]', ['Online'])
 
-    for (const text of ['milk', 'eggs']) {
-      await page.getByLabel('Note', { exact: true }).fill(text)
-      await page.getByRole('button', { name: 'Add' }).click()
-      await page.waitForSelector('[aria-label=Note][value=""]')
-    }
-    await shows(t, page, '[aria-label=Notes] li', ['milk', 'eggs'])
-    await shows(t, page, '[aria-label=Archive] li', ['milk', 'eggs'])
-    await page.getByLabel('Search').fill('gg')
-    await shows(t, page, '[aria-label=Results] li', ['eggs'])
-    await page.getByRole('button', { name: 'Export' }).click()
-    await shows(t, page, 'pre', ['milk\neggs\n'])
-    t.strictSame(problems, [])
+  for (const text of ['milk', 'eggs']) {
+    await page.getByLabel('Note', { exact: true }).fill(text)
+    await page.getByRole('button', { name: 'Add' }).click()
+    await page.waitForSelector('[aria-label=Note][value=""]')
+  }
+  await shows(t, page, '[aria-label=Notes] li', ['milk', 'eggs'])
+  await shows(t, page, '[aria-label=Archive] li', ['milk', 'eggs'])
+  await page.getByLabel('Search').fill('gg')
+  await shows(t, page, '[aria-label=Results] li', ['eggs'])
+  await page.getByRole('button', { name: 'Export' }).click()
+  await shows(t, page, 'pre', ['milk\neggs\n'])
+  t.strictSame(problems, [])
 
-    network.disconnect()
-    await shows(t, page, '[aria-label=Notes] p', ['These notes may be out of date.'])
-    await shows(t, page, '[role=status]', ['Offline'])
-    network.reconnect()
-    await shows(t, page, '[aria-label=Notes] p', [])
-  })
-}
+  network.disconnect()
+  await shows(t, page, '[aria-label=Notes] p', ['These notes may be out of date.'])
+  await shows(t, page, '[role=status]', ['Offline'])
+  network.reconnect()
+  await shows(t, page, '[aria-label=Notes] p', [])
+})
 
 for (const [name, { render, hydrate, statuses }] of Object.entries(FRAMEWORKS)) {
   void t.test(`the ${name} component renders on a server, and hydrates`, { skip }, async (t) => {

@@ -1,7 +1,7 @@
 // Runs the close hooks, the ACL and the cluster example of the page "Redis".
 import { Redis } from 'ioredis'
 import { createClient, createCluster } from 'redis'
-import { createClient as createClient5 } from 'redis5'
+import { createClient } from 'redis'
 import t, { type Test } from 'tap'
 import { redisEngine } from '../../src/engines/redis-engine.ts'
 import websock from '../../src/index.ts'
@@ -67,7 +67,7 @@ for (const [name, create] of clients) {
         const { app, redis, client, expire } = await start(t)
         await client.connect()
         await redis[fail]()
-        // ioredis 5 never settles a command that is queued when it is disconnected.
+        // A client may never settle a command that is queued when it is disconnected.
         client.set('key', 'value').catch((error) => app.log.warn(error))
         expire()
         await t.resolves(app.close())
@@ -83,7 +83,7 @@ for (const [name, create] of clients) {
 
 void t.test('the close hook accepts a client that gives up while it waits', { skip }, async (t) => {
   const redis = await startRedis(t)
-  const client = createClient5({ socket: { ...addressOf(redis), reconnectStrategy: false } })
+  const client = createClient({ socket: { ...addressOf(redis), reconnectStrategy: false } })
   const { app, waiting } = await startWithHook(t, client)
   await client.connect()
   await redis.freeze()

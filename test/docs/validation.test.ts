@@ -1,7 +1,6 @@
 import { TypeBoxValidatorCompiler } from '@fastify/type-provider-typebox'
 import { transformSync } from 'esbuild'
 import * as zodProvider from 'fastify-type-provider-zod'
-import { Type as Type034 } from '@sinclair/typebox'
 import t, { type Test } from 'tap'
 import { Type } from 'typebox'
 import { WebSocket } from 'ws'
@@ -92,14 +91,10 @@ void t.test('an integer above 2^53 is rounded, unless its schema has a maximum',
   )
 })
 
-void t.test('a record checks a key with a line break, in TypeBox 0.34 if closed', async (t) => {
+void t.test('a record checks a key with a line break', async (t) => {
   const texts = ['{"milk\\n":"many"}', '{"milk":1}']
   const checked = ['invalid', '{"milk":1}']
   t.strictSame(await receiveAll(t, Type.Record(Type.String(), Type.Integer()), texts), checked)
-
-  const oldRecord = (options = {}) => Type034.Record(Type034.String(), Type034.Integer(), options)
-  t.strictSame(await receiveAll(t, oldRecord(), texts), texts)
-  t.strictSame(await receiveAll(t, oldRecord({ additionalProperties: false }), texts), checked)
 })
 
 void t.test('`send` converts null, unless the field is nullable', async (t) => {

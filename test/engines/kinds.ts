@@ -47,7 +47,7 @@ export const ENGINE_KINDS: readonly Kind[] = [
       return async () => natsEngine(await openNats(t, port))
     }
   },
-  ...REDIS_CLIENTS.filter(({ name }) => name.endsWith('6')).map(({ name, create }): Kind => ({
+  ...REDIS_CLIENTS.map(({ name, create }): Kind => ({
     name: `redisEngine with ${name}`,
     skip: skipWithout('redis-server'),
     hasLog: true,

@@ -1,6 +1,5 @@
 import { Redis as Ioredis } from 'ioredis'
 import { createClient, createSentinel } from 'redis'
-import { createClient as createClient5, createSentinel as createSentinel5 } from 'redis5'
 import t from 'tap'
 import {
   redisEngine, type NodeRedisClient, type RedisEngineOptions
@@ -11,14 +10,12 @@ import { skipWithout } from '../helpers/browser.ts'
 import { assertComesBack, assertSentOnce, DOWN, startEngine } from '../helpers/engines.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { connectAdmin, countListeners, REDIS_CLIENTS } from '../helpers/redis-clients.ts'
-import { LONG } from '../helpers/scale.ts'
 
 const skip = skipWithout('redis-server')
 // Each test has its own broker, and mostly waits.
 t.jobs = 4
 
-// Earlier major versions run only in `test:long`.
-for (const kind of REDIS_CLIENTS.filter(({ name }) => LONG || name.endsWith('6'))) {
+for (const kind of REDIS_CLIENTS) {
   void t.test(`an engine on ${kind.name}`, { skip }, async (t) => {
     const { port } = await startRedis(t)
     const admin = await connectAdmin(t, port)
@@ -129,8 +126,7 @@ void t.test('stringNumbers of ioredis does not cut a replay short', { skip }, as
 })
 
 const COMMAND_DEFAULTS: Readonly<Record<string, (url: string) => NodeRedisClient>> = {
-  'asap of redis 6': (url) => createClient({ url, commandOptions: { asap: true } }),
-  'asap of redis 5': (url) => createClient5({ url, commandOptions: { asap: true } }),
+  'the option asap': (url) => createClient({ url, commandOptions: { asap: true } }),
   'asap()': (url) => createClient({ url }).asap(),
   'an abortSignal': (url) => createClient({ url }).withAbortSignal(AbortSignal.abort()),
   commandsQueueMaxLength: (url) => createClient({ url, commandsQueueMaxLength: 10 })
@@ -149,12 +145,12 @@ for (const [name, create] of Object.entries(COMMAND_DEFAULTS)) {
 
 void t.test('redisEngine throws for an invalid client or option', async (t) => {
   const client = createClient()
-  const sentinel5 = createSentinel5({ name: 'main', sentinelRootNodes: [] })
-  const kinds = new RegExp('a client or cluster of `redis` 5 or 6, a sentinel of `redis` 6, ' +
-    'or a client or Cluster of `ioredis` 5 or 6, got undefined')
+  // A sentinel of `redis` 5 cannot be duplicated.
+  const oldSentinel = { sSubscribe () {}, getMasterNode () {} }
+  const kinds = /a client, cluster or sentinel of `redis` 6, or .* `ioredis` 6, got undefined/
   for (const [code, message, given, options] of [
     ['INVALID_CLIENT', kinds, undefined],
-    ['INVALID_CLIENT', /a sentinel of `redis` 6, /, sentinel5],
+    ['INVALID_CLIENT', /sentinel of `redis` 6, /, oldSentinel],
     ['INVALID_CLIENT', /got 'redis:/, 'redis://localhost'],
     ['INVALID_CLIENT', /got \[Function/, createClient],
     [

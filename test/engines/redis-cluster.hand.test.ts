@@ -3,12 +3,8 @@ import { redisEngine } from '../../src/engines/redis-engine.ts'
 import type { Engine } from '../../src/index.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { redisHarness, runConformance } from '../helpers/engines.ts'
-import { testClusterFailOver, testSentinelFailOver } from '../helpers/fail-over.ts'
 import { startRedisCluster, startSentinels } from '../helpers/redis-cluster.ts'
 import { CLUSTER_CLIENTS, SENTINEL_CLIENTS } from '../helpers/redis-topologies.ts'
-
-testClusterFailOver(t, / 5 /)
-testSentinelFailOver(t, / 5 /)
 
 const options = { skip: skipWithout('redis-server'), timeout: 600_000 }
 

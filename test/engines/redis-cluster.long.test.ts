@@ -5,13 +5,13 @@ import { skipWithout } from '../helpers/browser.ts'
 import { startEngine } from '../helpers/engines.ts'
 import { testClusterFailOver, testSentinelFailOver } from '../helpers/fail-over.ts'
 import { startClusterNode } from '../helpers/redis-cluster.ts'
-import { CLUSTER_CLIENTS, NEWEST, SENTINEL_CLIENTS } from '../helpers/redis-topologies.ts'
+import { CLUSTER_CLIENTS, SENTINEL_CLIENTS } from '../helpers/redis-topologies.ts'
 
 // Each test has its own brokers, and mostly waits.
 t.jobs = 3
 
-testClusterFailOver(t, NEWEST)
-testSentinelFailOver(t, NEWEST)
+testClusterFailOver(t)
+testSentinelFailOver(t)
 
 void t.test('an unreachable cluster or sentinel reports down with the reason', {
   skip: skipWithout('redis-server')

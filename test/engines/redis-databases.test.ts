@@ -1,7 +1,5 @@
 import { Cluster, Redis as Ioredis } from 'ioredis'
-import { Redis as Ioredis5 } from 'ioredis5'
 import { createClient, createCluster, createSentinel } from 'redis'
-import { createClient as createClient5 } from 'redis5'
 import t, { type Test } from 'tap'
 import { redisEngine } from '../../src/engines/redis-engine.ts'
 import { startRedis } from '../helpers/brokers.ts'
@@ -101,15 +99,13 @@ void t.test('the database number is read from each kind of client', async (t) =>
     'redis, URL': createClient({ url: `${url}/7` }),
     'redis, option': createClient({ url, database: 7 }),
     'redis, a string': createClient({ url, database: '7' as never }),
-    'redis 5': createClient5({ url: `${url}/7` }),
     'redis, sentinel': createSentinel({
       name: 'main', sentinelRootNodes: [address], nodeClientOptions: { database: 7 }
     }),
     'redis, cluster': createCluster({ rootNodes: [{ url }], defaults: { database: 7 } }),
     'ioredis, URL': new Ioredis(`${url}/7`, { lazyConnect }),
     'ioredis, sentinel': new Ioredis({ name: 'main', sentinels: [address], db: 7, lazyConnect }),
-    'ioredis, cluster': new Cluster([address], { redisOptions: { db: 7 }, lazyConnect }),
-    'ioredis 5': new Ioredis5(`${url}/7`, { lazyConnect })
+    'ioredis, cluster': new Cluster([address], { redisOptions: { db: 7 }, lazyConnect })
   }
   const withoutNumber = {
     redis: createClient({ url }),

@@ -1,8 +1,6 @@
 // The clients have no timeouts or other settings beyond their addresses and passwords.
 import { Cluster, Redis } from 'ioredis'
-import { Cluster as Cluster5, Redis as Redis5 } from 'ioredis5'
 import { createCluster, createSentinel } from 'redis'
-import { createCluster as createCluster5 } from 'redis5'
 import t, { type Test } from 'tap'
 import { redisEngine } from '../../src/engines/redis-engine.ts'
 import type { EngineNode } from '../../src/testing/engines/node.ts'
@@ -27,18 +25,13 @@ const SENTINEL_CLIENTS: Record<string, (sentinels: Address[]) => Client> = {
   'redis 6': (sentinelRootNodes) =>
     createSentinel({ name: 'main', sentinelRootNodes, sentinelClientOptions: { password } }),
   'ioredis 6': (sentinels) =>
-    new Redis({ name: 'main', sentinels, sentinelPassword: password, lazyConnect }),
-  'ioredis 5': (sentinels) =>
-    new Redis5({ name: 'main', sentinels, sentinelPassword: password, lazyConnect })
+    new Redis({ name: 'main', sentinels, sentinelPassword: password, lazyConnect })
 }
 
 const CLUSTER_CLIENTS: Record<string, (nodes: Address[]) => Client> = {
   'redis 6': (nodes) =>
     createCluster({ rootNodes: nodes.map((socket) => ({ socket })), defaults: { password } }),
-  'redis 5': (nodes) =>
-    createCluster5({ rootNodes: nodes.map((socket) => ({ socket })), defaults: { password } }),
-  'ioredis 6': (nodes) => new Cluster(nodes, { redisOptions: { password }, lazyConnect }),
-  'ioredis 5': (nodes) => new Cluster5(nodes, { redisOptions: { password }, lazyConnect })
+  'ioredis 6': (nodes) => new Cluster(nodes, { redisOptions: { password }, lazyConnect })
 }
 
 for (const [name, create] of Object.entries(SENTINEL_CLIENTS)) {

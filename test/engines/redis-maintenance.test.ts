@@ -11,7 +11,7 @@ import { REDIS_CLIENTS } from '../helpers/redis-clients.ts'
 
 const skip = skipWithout('redis-server')
 
-for (const { name, create } of REDIS_CLIENTS.filter(({ name }) => name.endsWith('6'))) {
+for (const { name, create } of REDIS_CLIENTS) {
   void t.test(`${name} loses no publication to a maintenance notification`, { skip }, async (t) => {
     const { port } = await startRedis(t)
     const service = await startManagedService(t, port)

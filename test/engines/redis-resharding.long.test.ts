@@ -9,7 +9,7 @@ import { ROUTED_CLIENTS, startShards } from '../helpers/redis-shards.ts'
 import { addUntyped, startServer, type TestServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 
-const CLIENTS = ['redis 6', 'redis 5', 'ioredis 6', 'ioredis 5'] as const
+const CLIENTS = ['redis 6', 'redis 6, RESP 2', 'ioredis 6', 'ioredis 6, RESP 2'] as const
 const ROOMS = ['room a', 'room b', 'room c']
 const ACCESS = ['access ann', 'access bob']
 /** How many members join and leave at a time, so that a command is nearly always pending. */

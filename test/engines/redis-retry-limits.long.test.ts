@@ -2,9 +2,7 @@ import { once } from 'node:events'
 import { connect, createServer, type AddressInfo } from 'node:net'
 import { pipeline } from 'node:stream'
 import { Cluster, Redis } from 'ioredis'
-import { Cluster as Cluster5, Redis as Redis5 } from 'ioredis5'
 import { createClient, createCluster, createSentinel } from 'redis'
-import { createClient as createClient5, createCluster as createCluster5 } from 'redis5'
 import t, { type Test } from 'tap'
 import { redisEngine } from '../../src/engines/redis-engine.ts'
 import { createRedis, startRedis } from '../helpers/brokers.ts'
@@ -38,10 +36,7 @@ class RetryLimit {
 const LIMITED_CLIENTS: Record<string, (port: number, giveUp: () => undefined) => Client> = {
   'redis 6': (port, giveUp) =>
     createClient({ socket: { host, port, reconnectStrategy: () => giveUp() ?? false } }),
-  'redis 5': (port, giveUp) =>
-    createClient5({ socket: { host, port, reconnectStrategy: () => giveUp() ?? false } }),
-  'ioredis 6': (port, retryStrategy) => new Redis({ host, port, lazyConnect, retryStrategy }),
-  'ioredis 5': (port, retryStrategy) => new Redis5({ host, port, lazyConnect, retryStrategy })
+  'ioredis 6': (port, retryStrategy) => new Redis({ host, port, lazyConnect, retryStrategy })
 }
 
 for (const [name, create] of Object.entries(LIMITED_CLIENTS)) {
@@ -60,23 +55,21 @@ for (const [name, create] of Object.entries(LIMITED_CLIENTS)) {
   })
 }
 
-for (const [name, Ioredis] of Object.entries({ 'ioredis 6': Redis, 'ioredis 5': Redis5 })) {
-  for (const setting of ['retryStrategy', 'sentinelRetryStrategy']) {
-    void t.test(`${name} with sentinels reconnects despite its ${setting}`, { skip }, async (t) => {
-      const redis = await startRedis(t)
-      const sentinel = await startSentinel(t, redis)
-      const limit = new RetryLimit()
-      const node = await startNode(t, new (Ioredis as typeof Redis)({
-        name: 'main', sentinels: [addressOf(sentinel)], lazyConnect, [setting]: limit.giveUp
-      }))
-      await until(node.isConnected)
-      const brokers = setting === 'retryStrategy' ? [redis] : [sentinel, redis]
-      for (const broker of brokers) await broker.kill()
-      await limit.untilReached()
-      for (const broker of brokers) await broker.start()
-      await t.resolves(until(node.isConnected))
-    })
-  }
+for (const setting of ['retryStrategy', 'sentinelRetryStrategy']) {
+  void t.test(`ioredis with sentinels reconnects despite its ${setting}`, { skip }, async (t) => {
+    const redis = await startRedis(t)
+    const sentinel = await startSentinel(t, redis)
+    const limit = new RetryLimit()
+    const node = await startNode(t, new Redis({
+      name: 'main', sentinels: [addressOf(sentinel)], lazyConnect, [setting]: limit.giveUp
+    }))
+    await until(node.isConnected)
+    const brokers = setting === 'retryStrategy' ? [redis] : [sentinel, redis]
+    for (const broker of brokers) await broker.kill()
+    await limit.untilReached()
+    for (const broker of brokers) await broker.start()
+    await t.resolves(until(node.isConnected))
+  })
 }
 
 void t.test('the engine connects after an invalid option is corrected', { skip }, async (t) => {
@@ -113,38 +106,34 @@ void t.test('a cluster client reconnects', { skip }, async (t) => {
     const ioredisOptions = { lazyConnect, clusterRetryStrategy: () => null }
     const nodes = [
       await startNode(t, createCluster(redisOptions)),
-      await startNode(t, createCluster5(redisOptions)),
-      await startNode(t, new Cluster(addresses, ioredisOptions)),
-      await startNode(t, new Cluster5(addresses, ioredisOptions))
+      await startNode(t, new Cluster(addresses, ioredisOptions))
     ]
     await assertReconnects(t, nodes, () => cluster.restart())
   })
 
-  for (const [name, Ioredis] of Object.entries({ 'ioredis 6': Cluster, 'ioredis 5': Cluster5 })) {
-    await t.test(`after a proxy has ended the handshake of ${name}`, async (t) => {
-      const proxy = await startClosingProxy(t, cluster.ports[0]!)
-      // Discovery uses the startup nodes, and the engine's connections use the proxy.
-      const natMap = Object.fromEntries(
-        cluster.ports.map((port) => [`${host}:${port}`, { host, port: proxy.port }])
-      )
-      const options = { lazyConnect, natMap, enableReadyCheck: false }
-      const node = await startNode(t, new (Ioredis as typeof Cluster)(addresses, options))
-      await until(() => node.logs.length > 0, 'the outage is logged')
-      proxy.startForwarding()
-      await t.resolves(until(node.isConnected))
-    })
-  }
+  await t.test('after a proxy has ended the handshake of ioredis', async (t) => {
+    const proxy = await startClosingProxy(t, cluster.ports[0]!)
+    // Discovery uses the startup nodes, and the engine's connections use the proxy.
+    const natMap = Object.fromEntries(
+      cluster.ports.map((port) => [`${host}:${port}`, { host, port: proxy.port }])
+    )
+    const options = { lazyConnect, natMap, enableReadyCheck: false }
+    const node = await startNode(t, new Cluster(addresses, options))
+    await until(() => node.logs.length > 0, 'the outage is logged')
+    proxy.startForwarding()
+    await t.resolves(until(node.isConnected))
+  })
 })
 
 type Node = Awaited<ReturnType<typeof startNode>>
 
-void t.test('ioredis 5 with a wrong password does not replace its copies in a loop', { skip },
+void t.test('ioredis with a wrong password does not replace its copies in a loop', { skip },
   async (t) => {
     const { port } = await startRedis(t)
-    const admin = new Redis5({ host, port })
+    const admin = new Redis({ host, port })
     t.teardown(() => admin.disconnect())
     await admin.config('SET', 'requirepass', 'right')
-    const client = new Redis5({ host, port, lazyConnect, password: 'wrong' })
+    const client = new Redis({ host, port, lazyConnect, protocol: 2, password: 'wrong' })
     const copiedAt: number[] = []
     const duplicate = client.duplicate.bind(client)
     client.duplicate = (options) => {

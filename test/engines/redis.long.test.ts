@@ -4,20 +4,16 @@ import { startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { forkEngines, redisHarness, runConformance } from '../helpers/engines.ts'
 import { connectAdmin, REDIS_CLIENTS } from '../helpers/redis-clients.ts'
-import { CAMPAIGN } from '../helpers/scale.ts'
 import { UNTIMED_CASES } from './frozen-broker.ts'
 import { snapshotRedis } from './logs.ts'
 
 const skip = skipWithout('redis-server')
 
-/** Each client runs in one mode, and so each library in both. The campaigns run all pairs. */
-const SHARDED_CLIENTS = ['redis 5', 'ioredis 6']
-
 void t.test('redisEngine conforms', async (t) => {
   // Each test has its own broker, and mostly waits.
   t.jobs = 4
   for (const { name, create } of REDIS_CLIENTS) {
-    for (const sharded of CAMPAIGN ? [false, true] : [SHARDED_CLIENTS.includes(name)]) {
+    for (const sharded of [false, true]) {
       const mode = sharded ? 'sharded' : 'plain'
       void t.test(`with ${name}, ${mode}`, { skip }, async (t) => {
         const broker = await startRedis(t)

@@ -12,12 +12,11 @@ const TOPICS = Array.from({ length: 12 }, (_, n) => `topic ${n}`)
 const PERIOD_MS = 20
 const options = { skip: skipWithout('redis-server'), timeout: 280_000 }
 
-/** Tests failover in a Redis Cluster. `names` selects the client libraries. */
-export function testClusterFailOver (t: Test, names: RegExp): void {
+/** Tests failover in a Redis Cluster. */
+export function testClusterFailOver (t: Test): void {
   void t.test('publications survive a Redis Cluster failover', { ...options }, async (t) => {
     const cluster = await startRedisCluster(t)
     for (const [name, create] of Object.entries(CLUSTER_CLIENTS)) {
-      if (!names.test(name)) continue
       for (const sharded of [false, true]) {
         await t.test(`${name}, ${sharded ? 'sharded' : 'plain'}`, async (t) => {
           const nodes = await publishThrough(t, create(cluster.ports), { sharded }, async () => {
@@ -33,10 +32,9 @@ export function testClusterFailOver (t: Test, names: RegExp): void {
   })
 }
 
-export function testSentinelFailOver (t: Test, names: RegExp): void {
+export function testSentinelFailOver (t: Test): void {
   void t.test('publications survive a Redis Sentinel failover', { ...options }, async (t) => {
     for (const [name, create] of Object.entries(SENTINEL_CLIENTS)) {
-      if (!names.test(name)) continue
       await t.test(name, async (t) => {
         const sentinels = await startSentinels(t)
         const nodes = await publishThrough(t, create([sentinels.sentinel.port]), {}, () =>

@@ -1,8 +1,6 @@
 import type { EventEmitter } from 'node:events'
 import { Redis as Ioredis } from 'ioredis'
-import { Redis as Ioredis5 } from 'ioredis5'
 import { createClient } from 'redis'
-import { createClient as createClient5 } from 'redis5'
 import type { Teardown } from './server.ts'
 import { untilAnswered } from './until.ts'
 
@@ -19,34 +17,23 @@ export interface ClientOptions {
 const socketTo = (port: number) => ({ host: '127.0.0.1', port, reconnectStrategy: RECONNECT_MS })
 const lazy = { lazyConnect: true, retryStrategy: () => RECONNECT_MS }
 
-const createRedis6 = (
+const createRedis = (
   port: number, { resp = 3, keyPrefix = '', pingInterval = 0 }: ClientOptions = {}
 ) => createClient({ socket: socketTo(port), RESP: resp, keyPrefix, pingInterval })
   .on('error', ignore)
 
-const createRedis5 = (port: number, { resp = 2, pingInterval = 0 }: ClientOptions = {}) =>
-  createClient5({ socket: socketTo(port), RESP: resp, pingInterval }).on('error', ignore)
-
 const createIoredis = (port: number, { resp = 3, keyPrefix = '' }: ClientOptions = {}): Ioredis =>
   new Ioredis(port, '127.0.0.1', { ...lazy, protocol: resp, keyPrefix }).on('error', ignore)
-
-/** ioredis 5 supports only RESP 2. */
-const createIoredis5 = (port: number, { keyPrefix = '' }: ClientOptions = {}): Ioredis5 =>
-  new Ioredis5(port, '127.0.0.1', { ...lazy, keyPrefix }).on('error', ignore)
 
 export interface RedisClientKind {
   readonly name: string
   /** Creates a client that is not connected, and that ignores its errors. */
-  create(
-    port: number, options?: ClientOptions
-  ): ReturnType<typeof createRedis6> | ReturnType<typeof createRedis5> | Ioredis | Ioredis5
+  create(port: number, options?: ClientOptions): ReturnType<typeof createRedis> | Ioredis
 }
 
 export const REDIS_CLIENTS: readonly RedisClientKind[] = [
-  { name: 'redis 6', create: createRedis6 },
-  { name: 'redis 5', create: createRedis5 },
-  { name: 'ioredis 6', create: createIoredis },
-  { name: 'ioredis 5', create: createIoredis5 }
+  { name: 'redis 6', create: createRedis },
+  { name: 'ioredis 6', create: createIoredis }
 ]
 
 export function countListeners (emitter: EventEmitter): Record<string, number> {
@@ -56,9 +43,9 @@ export function countListeners (emitter: EventEmitter): Record<string, number> {
 }
 
 export class RedisAdmin {
-  readonly #client: ReturnType<typeof createRedis6>
+  readonly #client: ReturnType<typeof createRedis>
 
-  constructor (client: ReturnType<typeof createRedis6>) {
+  constructor (client: ReturnType<typeof createRedis>) {
     this.#client = client
   }
 
@@ -76,7 +63,7 @@ export class RedisAdmin {
 }
 
 export async function connectAdmin (t: Teardown, port: number): Promise<RedisAdmin> {
-  const client = createRedis6(port)
+  const client = createRedis(port)
   await client.connect()
   t.teardown(() => client.disconnect())
   return new RedisAdmin(client)

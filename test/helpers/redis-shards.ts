@@ -1,7 +1,5 @@
 import { Cluster } from 'ioredis'
-import { Cluster as Cluster5 } from 'ioredis5'
 import { createCluster } from 'redis'
-import { createCluster as createCluster5 } from 'redis5'
 import { slotOf } from '../../src/engines/redis/slot.ts'
 import { startClusterNode } from './redis-cluster.ts'
 import type { Teardown } from './server.ts'
@@ -28,13 +26,10 @@ const ioredisArguments = <Options>({ port, map }: Route, redisOptions: Options) 
 export const ROUTED_CLIENTS = {
   'redis 6': (route: Route) => createCluster({ ...redisOptions(route), RESP: 3 }),
   'redis 6, RESP 2': (route: Route) => createCluster({ ...redisOptions(route), RESP: 2 }),
-  'redis 5': (route: Route) => createCluster5({ ...redisOptions(route), RESP: 2 }),
-  'redis 5, RESP 3': (route: Route) => createCluster5({ ...redisOptions(route), RESP: 3 }),
   'ioredis 6': (route: Route) =>
     new Cluster(...ioredisArguments(route, { protocol: 3 as const })).on('error', ignore),
   'ioredis 6, RESP 2': (route: Route) =>
-    new Cluster(...ioredisArguments(route, { protocol: 2 as const })).on('error', ignore),
-  'ioredis 5': (route: Route) => new Cluster5(...ioredisArguments(route, {})).on('error', ignore)
+    new Cluster(...ioredisArguments(route, { protocol: 2 as const })).on('error', ignore)
 }
 
 /**

@@ -1,13 +1,8 @@
 import { Cluster, Redis } from 'ioredis'
-import { Cluster as Cluster5, Redis as Redis5 } from 'ioredis5'
 import { createCluster, createSentinel } from 'redis'
-import { createCluster as createCluster5 } from 'redis5'
 import type { redisEngine } from '../../src/engines/redis-engine.ts'
 
 type Create = (ports: readonly number[]) => Parameters<typeof redisEngine>[0]
-
-/** The clients of redis-cluster.long.test.ts. redis-cluster.hand.test.ts uses the older clients. */
-export const NEWEST = /^(redis|ioredis) 6/
 
 const nodes = (ports: readonly number[]) => ports.map((port) => ({ host: '127.0.0.1', port }))
 const roots = (ports: readonly number[]) =>
@@ -18,16 +13,12 @@ const ignore = (): void => {}
 /** Factories by library name. Each creates an unconnected client that ignores its errors. */
 export const CLUSTER_CLIENTS: Readonly<Record<string, Create>> = {
   'redis 6 cluster': (ports) => createCluster(roots(ports)).on('error', ignore),
-  'redis 5 cluster': (ports) => createCluster5(roots(ports)).on('error', ignore),
-  'ioredis 6 cluster': (ports) => new Cluster(nodes(ports), { lazyConnect }).on('error', ignore),
-  'ioredis 5 cluster': (ports) => new Cluster5(nodes(ports), { lazyConnect }).on('error', ignore)
+  'ioredis 6 cluster': (ports) => new Cluster(nodes(ports), { lazyConnect }).on('error', ignore)
 }
 
 export const SENTINEL_CLIENTS: typeof CLUSTER_CLIENTS = {
   'redis 6 sentinel': (ports) =>
     createSentinel({ name: 'main', sentinelRootNodes: nodes(ports) }).on('error', ignore),
   'ioredis 6 sentinel': (ports) =>
-    new Redis({ sentinels: nodes(ports), name: 'main', lazyConnect }).on('error', ignore),
-  'ioredis 5 sentinel': (ports) =>
-    new Redis5({ sentinels: nodes(ports), name: 'main', lazyConnect }).on('error', ignore)
+    new Redis({ sentinels: nodes(ports), name: 'main', lazyConnect }).on('error', ignore)
 }

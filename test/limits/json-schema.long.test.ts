@@ -31,7 +31,7 @@ const CASES: Array<[title: string, schema: string, value: unknown, expected: Reg
   ['no matching item', 'contains', fill({}), /must contain|must have required/],
   ['a padded tree', 'folders', { ...nest(40, ambiguous, 0), padding: fill(0) }, TOO_COMPLEX],
   ['a large leaf', 'folders', nest(40, ambiguous, { numbers: [...fill(0), ''] }), TOO_COMPLEX],
-  ['a tree of TypeBox 0.34', 'oldFolders', { tree: nest(40, ambiguous, 0) }, TOO_COMPLEX]
+  ['a tree in a field', 'nestedFolders', { tree: nest(40, ambiguous, 0) }, TOO_COMPLEX]
 ]
 
 for (const VALIDATOR of ['ajv', 'allErrors', 'typebox']) {

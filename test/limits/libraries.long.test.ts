@@ -1,4 +1,4 @@
-// Messages of 1 MB for valibot, ArkType and zod 3, against a server with a small heap.
+// Messages of 1 MB for valibot and ArkType, against a server with a small heap.
 import { once } from 'node:events'
 import { createRequire } from 'node:module'
 import t, { type Test } from 'tap'
@@ -14,7 +14,6 @@ const FIRST_ISSUES = '50 issues'
 const TOO_COMPLEX = 'input needs too many attempts to match its schema'
 const TOO_MANY_PENDING = 'input has too many values for an async schema'
 const TOO_MANY_INTEGER_KEYS = 'input has too many objects with integer keys'
-const MERGES = { 'merged integer keys': TOO_MANY_INTEGER_KEYS, 'repeated merges': TOO_COMPLEX }
 
 const common = (untagged: string): Record<string, string> => ({
   rows: VALID,
@@ -37,7 +36,8 @@ const common = (untagged: string): Record<string, string> => ({
 const OUTCOMES = {
   valibot: {
     ...common(TOO_COMPLEX),
-    ...MERGES,
+    'merged integer keys': TOO_MANY_INTEGER_KEYS,
+    'repeated merges': TOO_COMPLEX,
     'dense JSON': VALID,
     'a custom message': FIRST_ISSUES,
     checkItems: FIRST_ISSUES,
@@ -53,8 +53,7 @@ const OUTCOMES = {
     'failing morphs': FIRST_ISSUES,
     'returned errors': FIRST_ISSUES,
     'copied integer keys': TOO_MANY_INTEGER_KEYS
-  },
-  zod3: { ...common(TOO_COMPLEX), ...MERGES }
+  }
 }
 
 for (const [library, outcomes] of Object.entries(OUTCOMES)) {

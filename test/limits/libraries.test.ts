@@ -1,13 +1,12 @@
-// The limits of valibot, ArkType and zod 3 change nothing for an ordinary value.
+// The limits of valibot and ArkType change nothing for an ordinary value.
 import { isDeepStrictEqual } from 'node:util'
 import { type } from 'arktype'
 import t from 'tap'
 import * as v from 'valibot'
-import { z } from 'zod/v3'
 import { FUZZ_SEED, pick, randomFrom, runs } from '../helpers/random.ts'
 import { procedure, start } from '../procedures/server.ts'
 import {
-  buildArkType, buildValibot, buildZod3, randomShape, randomValue, type Shape, type Spy
+  buildArkType, buildValibot, randomShape, randomValue, type Shape, type Spy
 } from './library-shapes.ts'
 
 const MAX_ISSUES = 50
@@ -16,8 +15,7 @@ const VALUES_PER_SCHEMA = 8
 const BUILDERS: Record<string, (shape: Shape, spy: Spy) => any> = {
   valibot: buildValibot,
   'async valibot': (shape, spy) => buildValibot(shape, spy, true),
-  ArkType: buildArkType,
-  'zod 3': buildZod3
+  ArkType: buildArkType
 }
 
 const echo = (input: object): object => procedure.query({ input, handler: (value) => ({ value }) })
@@ -77,8 +75,7 @@ async function validate (schema: any, input: unknown): Promise<Outcome> {
 
 const COUNTING: Record<string, (isValid: () => boolean) => object> = {
   valibot: (isValid) => v.array(v.pipe(v.number(), v.check(isValid))),
-  ArkType: (isValid) => type('number').narrow(isValid).array(),
-  'zod 3': (isValid) => z.array(z.number().refine(isValid))
+  ArkType: (isValid) => type('number').narrow(isValid).array()
 }
 
 for (const [library, build] of Object.entries(COUNTING)) {
@@ -142,9 +139,7 @@ void t.test('a getter of v.lazy with a default parameter sees each value', async
   t.match(error, { statusCode: 400, issues: [{ path: ['1', 'amount'] }] })
 })
 
-const NO_CACHE = !('cache' in v) && 'this valibot has no v.cache'
-
-void t.test('v.cache forgets a message above its budget', { skip: NO_CACHE }, async (t) => {
+void t.test('v.cache forgets a message above its budget', async (t) => {
   const id = v.cache(v.optional(v.union([v.string(), v.number()])))
   const { peer } =
     await start(t, { save: echo(v.objectAsync({ rows: v.arrayAsync(v.number()), id })) })

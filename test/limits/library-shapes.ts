@@ -1,7 +1,6 @@
-// Random schemas, as descriptions that can be built with valibot, ArkType and zod 3.
+// Random schemas, as descriptions that can be built with valibot and ArkType.
 import { type } from 'arktype'
 import * as v from 'valibot'
-import { z } from 'zod/v3'
 import { pick, type Random } from '../helpers/random.ts'
 
 export type Shape =
@@ -67,8 +66,7 @@ export function buildValibot (shape: Shape, spy: Spy, isAsync = false): any {
       case 'check': return make('pipe', inner, v.check(check))
       case 'transform': return make('pipe', inner, v.transform(transform))
       case 'fallback': return make('fallback', inner, 'fallback')
-      // valibot 1.0 has no `v.message`.
-      case 'message': return v.config(inner, { message: 'is wrong' })
+      case 'message': return v.message(inner, 'is wrong')
     }
   }
   if (!('x' in shape)) {
@@ -90,38 +88,6 @@ export function buildValibot (shape: Shape, spy: Spy, isAsync = false): any {
       const checkY = v.partialCheck<any, any, any>([['y']], ({ y }: any) => check(y ?? 'missing'))
       return make('pipe', make('object', { x, y }), checkY)
     }
-  }
-}
-
-export function buildZod3 (shape: Shape, spy: Spy): z.ZodTypeAny {
-  const { check, transform } = callbacksFor(spy)
-  if ('inner' in shape) {
-    const inner = buildZod3(shape.inner, spy)
-    switch (shape.kind) {
-      case 'array': return z.array(inner)
-      case 'record': return z.record(inner)
-      case 'lazy': return z.lazy(() => inner)
-      case 'check': return inner.refine(check)
-      case 'transform': return inner.transform(transform)
-      case 'fallback': return inner.catch('fallback')
-      case 'message': return z.optional(inner, { message: 'is wrong' })
-    }
-  }
-  if (!('x' in shape)) {
-    if (shape.kind === 'positive') return z.number().min(0).positive()
-    return shape.kind === 'string' ? z.string() : z.literal(shape.kind)
-  }
-  const x = buildZod3(shape.x, spy)
-  const y = buildZod3(shape.y, spy)
-  switch (shape.kind) {
-    case 'object': case 'partial': return z.object({ x, y })
-    case 'strict': return z.object({ x, y }).strict()
-    case 'tuple': return z.tuple([x, y])
-    case 'union': return z.union([x, y])
-    case 'tagged': return z.discriminatedUnion('tag', [
-      z.object({ tag: z.literal('x'), value: x }), z.object({ tag: z.literal('y'), value: y })
-    ])
-    case 'intersection': return z.object({ x }).and(z.object({ y }))
   }
 }
 

@@ -4,7 +4,6 @@ import t from 'tap'
 import * as v from 'valibot'
 import { z } from 'zod'
 import * as mini from 'zod/mini'
-import { z as z3 } from 'zod/v3'
 import { typed } from '../../src/index.ts'
 import { startUntyped } from '../helpers/server.ts'
 import { procedure, start } from '../procedures/server.ts'
@@ -67,10 +66,10 @@ void t.test('the digits of a number add to the budget', async (t) => {
   t.equal((await peer.ask('save', { type: 'LineString', coordinates })).result, 'valid')
 })
 
-void t.test('zod 3 accepts a large expression of tagged tuples', async (t) => {
+void t.test('zod accepts a large expression of tagged tuples', async (t) => {
   const operations = ['+', '-', '*', '/', '%', '<', '>', '='].map((operator) =>
-    z3.tuple([z3.literal(operator), z3.lazy(() => Node), z3.lazy(() => Node)]))
-  const Node: z3.ZodType = z3.union([z3.number(), z3.array(z3.lazy(() => Node)), ...operations])
+    z.tuple([z.literal(operator), z.lazy(() => Node), z.lazy(() => Node)]))
+  const Node: z.ZodType = z.union([z.number(), z.array(z.lazy(() => Node)), ...operations])
   const { peer } = await start(t, { save: query(Node) })
   t.equal((await peer.ask('save', Array(7000).fill(['=', 1, 2]))).result, 'valid')
 })

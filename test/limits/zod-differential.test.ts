@@ -110,7 +110,7 @@ function buildSample (seed: number, seen: Set<string>): Sample {
   return build(1 + random(4))
 }
 
-/** Before 4.7, a tuple with async items can have holes, which a result cannot. */
+/** A result is JSON, which has no `undefined`. */
 function toResult (data: unknown): unknown {
   return JSON.parse(JSON.stringify({ data }))
 }

@@ -46,7 +46,7 @@ void t.test('the work for a union with tags grows linearly, wherever the tag is'
 
 void t.test('the budget grows with the message, and so needs no option', async (t) => {
   const count = counter()
-  // The copy defeats the memoizer of zod 4.5 and later.
+  // The copy defeats zod's memoizer.
   const copy = (value: unknown): object => ({ ...value as object })
   const Node: z.ZodType = z.lazy(() => z.preprocess(copy, z.union(['a', 'b'].map((key) =>
     z.object({ note: count.schema, child: Node.optional(), [key]: z.string() })))))

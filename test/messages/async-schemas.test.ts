@@ -3,7 +3,6 @@ import t from 'tap'
 import * as v from 'valibot'
 import { z } from 'zod'
 import * as mini from 'zod/mini'
-import { z as z3 } from 'zod/v3'
 import { createProcedure, typed } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'
 import {
@@ -34,8 +33,7 @@ const ASYNC_ZOD: Record<string, object> = {
   'z.custom inside z.lazy': z.object({ name: z.lazy(() => z.custom(reject)) }),
   'a string format': z.object({ name: z.stringFormat('free', reject) }),
   'a getter that creates it': z.object({ get name () { return z.string().refine(reject) } }),
-  'a refine of zod 3': z3.object({ name: z3.lazy(() => z3.string().refine(reject)) }),
-  'a transform of zod 3': z3.object({ name: z3.string().transform(reject) })
+  'a refine inside z.lazy': z.object({ name: z.lazy(() => z.string().refine(reject)) })
 }
 
 const ANSWERING = {

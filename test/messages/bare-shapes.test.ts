@@ -1,7 +1,6 @@
 // A plain object of schemas in place of a schema.
 import createSerializerCompiler from '@fastify/fast-json-stringify-compiler'
 import { TypeBoxValidatorCompiler } from '@fastify/type-provider-typebox'
-import { Type as OldType } from '@sinclair/typebox'
 import { Ajv } from 'ajv'
 import { type } from 'arktype'
 import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
@@ -371,9 +370,9 @@ const SOUND_SCHEMAS: Record<string, [schema: object, route?: object]> = {
   ],
   '`Type.Unsafe`': [Type.Unsafe(objectOf({ name: text }))],
   '`Type.Codec`': [Type.Object({ name: Type.Codec(name).Decode(same).Encode(same) }), withTypeBox],
-  'a module of TypeBox 0.34': [OldType.Module({
-    User: OldType.Object({ name: OldType.String(), data: OldType.Optional(OldType.Any()) })
-  }).Import('User')],
+  '`Type.Module`': [Type.Module({
+    User: Type.Object({ name: Type.String(), data: Type.Optional(Type.Any()) })
+  }).User],
   'fluent-json-schema': [S.object().prop('name', S.string()).prop('type', S.string())],
   zod: [z.object({ name: z.string() }), { validatorCompiler, serializerCompiler }]
 }

@@ -1,12 +1,11 @@
 // With a codec, `send` strips whether or not the app's validator returns a copy.
+import { TypeBoxValidatorCompiler as typebox } from '@fastify/type-provider-typebox'
 import { decode, encode } from '@msgpack/msgpack'
-import { Type } from '@sinclair/typebox'
 import { type } from 'arktype'
 import t, { type Test } from 'tap'
-import { TypeBoxValidatorCompiler as typebox } from 'type-provider-typebox5'
+import { Type } from 'typebox'
 import * as v from 'valibot'
 import { z } from 'zod'
-import { z as z3 } from 'zod/v3'
 import { connect } from '../helpers/client.ts'
 import { addUntyped, startServer } from '../helpers/server.ts'
 import { COMPILERS, type Compiler } from '../procedures/libraries.ts'
@@ -38,12 +37,11 @@ async function send (t: Test, [schema, compiler, message]: Case) {
 }
 
 const CASES: Record<string, Case> = {
-  'TypeBox 0.34': [User, typebox, row],
-  'TypeBox 0.34 with Ajv': [User, undefined, row],
+  TypeBox: [User, typebox, row],
+  'TypeBox with Ajv': [User, undefined, row],
   zod: [ZodUser, COMPILERS.zod, row],
   'zod with a boolean': [ZodUser, isValid, row],
   'zod with the same value': [ZodUser, returnsSame, row],
-  'zod 3 with a boolean': [z3.object({ name: z3.string() }), isValid, row],
   'valibot with a boolean': [v.object({ name: v.string() }), isValid, row],
   ArkType: [type({ name: 'string' }), undefined, row],
   'z.any': [z.any(), COMPILERS.zod, user]
@@ -55,13 +53,13 @@ for (const [name, given] of Object.entries(CASES)) {
   })
 }
 
-void t.test('TypeBox 0.34 sends bytes in a field that is declared as a string', async (t) => {
+void t.test('TypeBox sends bytes in a field that is declared as a string', async (t) => {
   const File = Type.Object({ data: Type.Unsafe<Uint8Array>({ type: 'string' }) })
   const file = { data: Buffer.from([1, 2]) }
   t.strictSame((await send(t, [File, typebox, file])).sent, file)
 })
 
-void t.test('the compiler of TypeBox 0.34 gets the same other warnings as Ajv', async (t) => {
+void t.test('the compiler of TypeBox gets the same other warnings as Ajv', async (t) => {
   const Pay = Type.Object({ event: Type.Literal('pay'), cents: Type.Integer() })
   const refund = { event: 'refund', cents: 1 }
   async function warningsWith (compiler?: typeof typebox): Promise<string[]> {

@@ -5,8 +5,7 @@
 // the collections in `countReads`.
 //
 // These combinations are as costly in a REST route:
-// - `v.union`, and `z.union` in zod 4.1, parse the children once for each member, so each level
-//   doubles the work.
+// - `v.union` parses the children once for each member, so each level doubles the work.
 // - ArkType takes quadratic work to report an error deep inside a union.
 import t, { type Test } from 'tap'
 import { MemoryNetwork } from '../../src/engines/memory-engine.ts'

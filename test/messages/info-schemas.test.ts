@@ -2,7 +2,6 @@ import { type } from 'arktype'
 import t, { type Test } from 'tap'
 import * as v from 'valibot'
 import { z } from 'zod'
-import { z as z3 } from 'zod/v3'
 import { MemoryNetwork } from '../../src/engines/memory-engine.ts'
 import { connect } from '../helpers/client.ts'
 import { addUntyped, startServer } from '../helpers/server.ts'
@@ -39,7 +38,6 @@ async function startNodes (t: Test, info: object) {
 
 const ORDERS = {
   zod: z.object({ item: z.string().trim(), count: z.number().default(1) }),
-  'zod 3': z3.object({ item: z3.string().trim(), count: z3.number().default(1) }),
   valibot: v.object({ item: v.pipe(v.string(), v.trim()), count: v.optional(v.number(), 1) })
 }
 
@@ -120,7 +118,6 @@ const TRANSFORMS = {
   'a zod transform': z.object({ at: z.lazy(() => z.string().transform(Number)) }),
   'a zod preprocess': z.preprocess(String, z.string()),
   'a zod codec': z.array(z.stringbool()),
-  'a zod 3 transform': z3.object({ at: z3.lazy(() => z3.string().transform(Number)) }),
   'a valibot transform': v.object({ at: v.lazy(() => v.pipe(v.string(), v.transform(Number))) }),
   'an ArkType morph': type({ at: 'string.numeric.parse' })
 }

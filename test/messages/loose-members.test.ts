@@ -6,7 +6,6 @@ import { Type } from 'typebox'
 import * as v from 'valibot'
 import { z } from 'zod'
 import * as mini from 'zod/mini'
-import { z as z3 } from 'zod/v3'
 import { typed } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'
 import { addUntyped, startServer } from '../helpers/server.ts'
@@ -17,8 +16,6 @@ const Add = Type.Object({ type: Type.Literal('add') })
 const Login = Type.Object({ token: Type.String() })
 const ZodRemove = z.object({ type: z.literal('remove'), id: z.int() })
 const ZodOther = z.object({ type: z.string() })
-const Zod3Remove = z3.object({ type: z3.literal('remove'), id: z3.number() })
-const Zod3Other = z3.object({ type: z3.string() })
 const ValibotRemove = v.object({ type: v.literal('remove'), id: v.number() })
 const ValibotOther = v.object({ type: v.string() })
 const ArkRemove = type({ type: "'remove'", id: 'number' })
@@ -100,9 +97,8 @@ const LOOSE: Record<string, object> = {
   'a union of zod/mini': mini.union([
     mini.object({ type: mini.enum(['remove', 'delete']), id: mini.int() }), ZodOther
   ]),
-  'a catch-all of zod 3': z3.union([Zod3Other, Zod3Remove]),
-  'a lazy, refined union of zod 3': z3.lazy(() =>
-    z3.discriminatedUnion('type', [Zod3Remove]).or(Zod3Other).refine(() => true)),
+  'a lazy, refined union of zod': z.lazy(() =>
+    z.discriminatedUnion('type', [ZodRemove]).or(ZodOther).refine(() => true)),
   'a catch-all of valibot': v.union([ValibotOther, ValibotRemove]),
   'a variant of valibot': v.variant('type', [ValibotRemove, ValibotOther]),
   'a lazy, piped union of valibot': v.pipe(v.lazy(() => v.union([

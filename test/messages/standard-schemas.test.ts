@@ -6,7 +6,6 @@ import t, { type Test } from 'tap'
 import * as v from 'valibot'
 import { z } from 'zod'
 import * as mini from 'zod/mini'
-import { z as z3 } from 'zod/v3'
 import { connect } from '../helpers/client.ts'
 import { addUntyped, startServer, type App } from '../helpers/server.ts'
 import { outcomeOf, serve } from '../procedures/libraries.ts'
@@ -37,7 +36,6 @@ async function connectToEcho (t: Test, websocket: object, setUp: SetUp = () => {
 const USERS = {
   zod: z.object({ name: z.string() }),
   'zod/mini': mini.object({ name: mini.string() }),
-  'zod 3': z3.object({ name: z3.string() }),
   valibot: v.object({ name: v.string() }),
   ArkType: type({ name: 'string' })
 }
@@ -71,7 +69,6 @@ void t.test('one procedure can mix libraries', async (t) => {
 
 const SERIALIZERS: Record<string, (schema: any, data: unknown) => unknown> = {
   zod: (schema, data) => z.parse(schema, data),
-  'zod 3': (schema, data) => schema.parse(data),
   valibot: (schema, data) => v.parse(schema, data),
   ArkType: (schema, data) => schema(data),
   'Standard Schema': (schema, data) => schema['~standard'].validate(data).value
@@ -79,7 +76,6 @@ const SERIALIZERS: Record<string, (schema: any, data: unknown) => unknown> = {
 const shout = (name: string): string => `${name}!`
 const SESSIONS: Record<string, object> = {
   zod: z.object({ name: z.string().transform(shout), token: z.string() }),
-  'zod 3': z3.object({ name: z3.string().transform(shout), token: z3.string() }),
   valibot: v.object({ name: v.pipe(v.string(), v.transform(shout)), token: v.string() }),
   ArkType: type({ name: type('string').pipe(shout), token: 'string' })
 }
@@ -105,7 +101,6 @@ void t.test("the `replacer` of zod's serializer hides a field beside a codec", a
 
 const RECORDS = {
   zod: z.record(z.string(), z.number()),
-  'zod 3': z3.record(z3.number()),
   valibot: v.record(v.string(), v.number()),
   ArkType: type({ '[string]': 'number' })
 }

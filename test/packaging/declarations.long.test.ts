@@ -23,10 +23,6 @@ const RESOLUTIONS: Record<string, Resolution> = {
   bundler: {
     extension: 'ts',
     options: { module: ModuleKind.ESNext, moduleResolution: ModuleResolutionKind.Bundler }
-  },
-  node10: {
-    extension: 'ts',
-    options: { module: ModuleKind.CommonJS, moduleResolution: ModuleResolutionKind.Node10 }
   }
 }
 
@@ -95,7 +91,6 @@ function createProgram (files: readonly string[], more: ts.CompilerOptions): ts.
     strict: true,
     target: ts.ScriptTarget.ES2022,
     types: ['node'],
-    ignoreDeprecations: '6.0',
     ...more
   }
   const host = ts.createCompilerHost(options)

@@ -26,14 +26,10 @@ const { ModuleKind, ModuleResolutionKind } = ts
 /** Type checks take most of the time, so they run only in `npm run test:long`. */
 const skip = LONG ? false : 'runs in npm run test:long'
 const RESOLUTIONS: Record<string, ts.CompilerOptions> = {
-  node10: { module: ModuleKind.CommonJS, moduleResolution: ModuleResolutionKind.Node10 },
   node16: { module: ModuleKind.Node16, moduleResolution: ModuleResolutionKind.Node16 },
   nodenext: { module: ModuleKind.NodeNext, moduleResolution: ModuleResolutionKind.NodeNext },
   bundler: { module: ModuleKind.ESNext, moduleResolution: ModuleResolutionKind.Bundler }
 }
-
-/** Returns an entry's declaration file for `require`, as node10 resolution finds it. */
-const typesOf = ({ types, default: fallback }: any): string => types ?? fallback.types
 
 void t.test('prepare skips the build without devDependencies, in any folder', async (t) => {
   const checkout = await mkdtemp(join(tmpdir(), 'fastify-websock-'))
@@ -116,7 +112,6 @@ void t.test('the package', { skip: skipOnWindows('Installing with symlinks') }, 
     for (const [resolution, options] of Object.entries(RESOLUTIONS)) {
       const problems = typeCheck([join(dir, 'every-entry.cts')], {
         ...options,
-        ignoreDeprecations: '6.0',
         noEmit: true,
         strict: true,
         skipLibCheck: true,
@@ -125,10 +120,6 @@ void t.test('the package', { skip: skipOnWindows('Installing with symlinks') }, 
       })
       t.equal(problems, '', resolution)
     }
-    const { exports, typesVersions } = manifest
-    const entries = Object.entries(exports).flatMap(([name, target]) =>
-      typeof target === 'object' && name !== '.' ? [[name.slice(2), [typesOf(target)]]] : [])
-    t.strictSame(typesVersions['*'], Object.fromEntries(entries), 'the same files for node10')
   })
 
   await t.test('type-checks and runs in every import style', { skip }, async (t) => {

@@ -88,9 +88,7 @@ void t.test('handles the rejections that zod itself abandons', async (t) => {
     .map(([name, input]) => [name, procedure.query({ input, handler: () => 200 })])))
   const outcomes = await Promise.all(Object.keys(inputs)
     .map((name) => api[name]({ a: 'a', b: 'b' }).catch((error: any) => error.statusCode)))
-  // Before 4.7, a union does not wait for a member if a later one matches.
-  const inUnion = z.core.version.minor < 7 ? 200 : 500
-  t.strictSame(outcomes, [500, 500, 500, inUnion, 500, 500])
+  t.strictSame(outcomes, [500, 500, 500, 500, 500, 500])
   await turns()
 })
 
@@ -206,8 +204,8 @@ void t.test('an async string format never accepts an invalid input', async (t) =
   const serveWith = (format: IsFree) => serve(t, 'zod', {
     claim: procedure.query({ input: z.stringFormat('free', format), handler: echo })
   })
-  const isAwaited = z.core.version.minor >= 7
-  if (!isAwaited) await t.rejects(serveWith(isFree), { message: /update zod to 4.7/ })
-  const { api } = await serveWith((name) => isFree(name))
-  t.equal((await outcomeOf(api.claim('taken'))).statusCode, isAwaited ? 400 : 500)
+  for (const format of [isFree, (name: string) => isFree(name)]) {
+    const { api } = await serveWith(format)
+    t.equal((await outcomeOf(api.claim('taken'))).statusCode, 400)
+  }
 })

@@ -32,7 +32,7 @@ const catchesAll: Compiler = ({ schema }) => (data) => {
   }
 }
 
-/** Makes a compiler reject plain JSON Schemas, as those for TypeBox 0.34 do. */
+/** Makes a compiler reject plain JSON Schemas. */
 const onlyTypeBox = (compiler: Compiler): Compiler => (route) => (data) => {
   if (!('~kind' in route.schema)) throw new TypeError('Unknown type')
   return compiler(route)(data)

@@ -1,11 +1,9 @@
 // Needs its own process: `zod/compile` changes every schema that is created after it is loaded.
 import t from 'tap'
 import { z } from 'zod'
+import 'zod/compile'
 import { outcomeOf, serve } from './libraries.ts'
 import { procedure } from './server.ts'
-
-const skip = z.core.version.minor < 5 && 'zod/compile exists only since 4.5'
-if (skip === false) require('zod/compile')
 
 const echo = (input: unknown): unknown => input
 
@@ -25,9 +23,7 @@ const RESULTS = {
 
 for (const [place, put] of Object.entries(PLACES)) {
   for (const [result, toResult] of Object.entries(RESULTS)) {
-    void t.test(`the refinement of ${place} runs once, and may return ${result}`, {
-      skip
-    }, async (t) => {
+    void t.test(`the refinement of ${place} runs once, and may return ${result}`, async (t) => {
       const asked: string[] = []
       const [input, valueOf] = put(z.string().refine((name) => {
         asked.push(name)
@@ -42,7 +38,7 @@ for (const [place, put] of Object.entries(PLACES)) {
   }
 }
 
-void t.test('the transform of an input runs once', { skip }, async (t) => {
+void t.test('the transform of an input runs once', async (t) => {
   let runs = 0
   const input = z.object({ name: z.string().transform((name) => `${name} ${++runs}`) })
   const { api } = await serve(t, 'zod', { claim: procedure.query({ input, handler: echo }) })
@@ -50,7 +46,7 @@ void t.test('the transform of an input runs once', { skip }, async (t) => {
   t.equal(runs, 1)
 })
 
-void t.test('an output is stripped, and its refinement runs once', { skip }, async (t) => {
+void t.test('an output is stripped, and its refinement runs once', async (t) => {
   let runs = 0
   const output = z.object({ name: z.string().refine(() => ++runs > 0) })
   const { api } = await serve(t, 'zod', {

@@ -8,10 +8,6 @@ const KINDS = ['and', 'or']
 const DEPTH = 12
 
 const echo = (input: unknown): unknown => input
-const minor: number = z.core.version.minor
-const skip = minor < 7 && 'zod reuses pending results only since 4.7'
-/** These versions take a pending visit for a reference cycle. */
-const isUnsafe = minor === 5 || minor === 6
 
 /** Builds the schema of a name, which calls `isAllowed` once for each parse. */
 type BuildName = (isAllowed: (name: string) => boolean) => z.ZodType
@@ -40,7 +36,7 @@ function filterWith (lastName: string): object {
 
 for (const [union, wrap] of Object.entries(WRAPPERS)) {
   for (const [callback, buildName] of Object.entries(NAMES)) {
-    void t.test(`${callback} in ${union} runs once per member and level`, { skip }, async (t) => {
+    void t.test(`${callback} in ${union} runs once per member and level`, async (t) => {
       let runs = 0
       const name = buildName((text) => {
         runs++
@@ -75,9 +71,7 @@ void t.test('the issue of a reused result has its own path', async (t) => {
   t.strictSame(issues.map(({ path }: any) => path), [[...Array(DEPTH - 1).fill('next'), 'name']])
 })
 
-void t.test('members may share an async array, and have an async catchall', {
-  skip: isUnsafe
-}, async (t) => {
+void t.test('members may share an async array, and have an async catchall', async (t) => {
   const name = z.string().refine(async (text) => text !== 'bad')
   const children = z.array(z.lazy(() => Filter))
   const Filter: z.ZodType = z.union(KINDS.map((kind) => z
@@ -94,7 +88,7 @@ void t.test('members may share an async array, and have an async catchall', {
   t.equal((await outcomeOf(api.search(nest(3, { tag: 'new' }, 'bad')))).statusCode, 400)
 })
 
-void t.test('an async transform may lead back to an enclosing array', { skip }, async (t) => {
+void t.test('an async transform may lead back to an enclosing array', async (t) => {
   const users: Record<string, object> = {
     ann: { name: 'Ann', friends: ['bob'] },
     bob: { name: 'Bob', friends: ['ann'] }
@@ -111,15 +105,13 @@ void t.test('an async transform may lead back to an enclosing array', { skip }, 
 
 void t.test('a recursive union with an async check never accepts an invalid input', async (t) => {
   const isAllowed = async (name: string): Promise<boolean> => name !== 'bad'
-  const serveWith = (check: typeof isAllowed) => {
-    const name = z.string().refine(check)
-    // With a bare literal, no value would be visited twice.
-    const Filter: z.ZodType = z.lazy(() => z.union(KINDS.map((kind) =>
-      z.object({ kind: z.literal(kind).readonly(), name, next: Filter.optional() }))))
-    return serve(t, 'zod', { search: procedure.query({ input: Filter, handler: echo }) })
-  }
-  if (isUnsafe) await t.rejects(serveWith(isAllowed), { message: /update zod to 4.7/ })
-  const { api } = await serveWith((name) => isAllowed(name))
+  const name = z.string().refine((text) => isAllowed(text))
+  // With a bare literal, no value would be visited twice.
+  const Filter: z.ZodType = z.lazy(() => z.union(KINDS.map((kind) =>
+    z.object({ kind: z.literal(kind).readonly(), name, next: Filter.optional() }))))
+  const { api } = await serve(t, 'zod', {
+    search: procedure.query({ input: Filter, handler: echo })
+  })
   const input = { kind: 'or', name: 'a', next: { kind: 'or', name: 'bad' } }
-  t.equal((await outcomeOf(api.search(input))).statusCode, isUnsafe ? 500 : 400)
+  t.equal((await outcomeOf(api.search(input))).statusCode, 400)
 })

@@ -9,33 +9,23 @@ import { startServer, type Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 import type * as Bundled from './libraries.ts'
 
-export const VERSIONS = [18, 19] as const
 export type Libraries = typeof Bundled
 
 // The components of these tests render no elements, so React needs next to nothing of a browser.
 const window = { HTMLIFrameElement: class {} }
 const ownerDocument = { addEventListener () {}, defaultView: window }
 
-/** Returns esbuild's `alias` option for a version of React. */
-export function aliasOf (version: number): Record<string, string> {
-  return version === 19 ? {} : { react: `react${version}`, 'react-dom': `react-dom${version}` }
-}
-
-/** Loads the development build of this version of React, and the libraries that use it. */
-export function loadReact (version: number): Libraries {
+/** Loads the development build of React, and the libraries that use it. */
+export function loadReact (): Libraries {
   const { outputFiles } = buildSync({
     absWorkingDir: join(__dirname, '../..'),
     entryPoints: ['test/react/libraries.ts'],
-    alias: aliasOf(version),
     bundle: true,
     platform: 'node',
     write: false
   })
   const module = { exports: {} as Libraries }
   compileFunction(outputFiles[0]!.text, ['module', 'require', 'window'])(module, require, window)
-  if (!module.exports.React.version.startsWith(`${version}.`)) {
-    throw new Error(`expected React ${version}, got ${module.exports.React.version}`)
-  }
   return module.exports
 }
 

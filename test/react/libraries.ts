@@ -1,4 +1,4 @@
-// What a page would bundle. helpers.ts bundles this file once for each version of React.
+// What a page would bundle. helpers.ts bundles this file.
 export * as query from '@tanstack/react-query'
 export { default as React } from 'react'
 export { createRoot } from 'react-dom/client'

@@ -8,7 +8,7 @@ import { startServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 import { loadReact, renderHook } from './helpers.ts'
 
-const react = loadReact(19)
+const react = loadReact()
 const database = { text: 'old' }
 const procedures = {
   read: createProcedure().query({ handler: () => database.text }),

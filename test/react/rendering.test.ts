@@ -3,7 +3,7 @@ import type { ReactNode } from 'react'
 import t, { type Test } from 'tap'
 import { connect, createApi, type Api } from '../../src/client/index.ts'
 import { until } from '../helpers/until.ts'
-import { loadReact, renderHook, serve, VERSIONS, type Libraries } from './helpers.ts'
+import { loadReact, renderHook, serve, type Libraries } from './helpers.ts'
 import { append, buildProcedures, describe } from './procedures.ts'
 
 type TestApi = Api<ReturnType<typeof buildProcedures>['procedures']>
@@ -29,55 +29,51 @@ function assertRestarted (t: Test, events: string[], history: string[]): void {
   t.strictSame(history.filter((line) => /^joining|failed/.test(line)), [])
 }
 
-for (const version of VERSIONS) {
-  const react = loadReact(version)
-  const { createElement } = react.React
+const react = loadReact()
+const { createElement } = react.React
 
-  void t.test(`React ${version}: a server renders the first state and calls nothing`, async (t) => {
-    const { procedures, events } = buildProcedures()
-    const { api, client } = await serve(t, procedures)
-    const warnings = t.capture(console, 'error')
-    const Page = () => `${react.hooks.useStatus(client)}, ${usePage(react, api)}`
+void t.test('a server renders the first state and calls nothing', async (t) => {
+  const { procedures, events } = buildProcedures()
+  const { api, client } = await serve(t, procedures)
+  const warnings = t.capture(console, 'error')
+  const Page = () => `${react.hooks.useStatus(client)}, ${usePage(react, api)}`
 
-    t.equal(react.renderToString(createElement(Page)), 'connecting, joining, streaming, streaming')
-    await api.flush()
-    t.strictSame([events, warnings.args()], [[], []])
-  })
+  t.equal(react.renderToString(createElement(Page)), 'connecting, joining, streaming, streaming')
+  await api.flush()
+  t.strictSame([events, warnings.args()], [[], []])
+})
 
-  void t.test(`React ${version}: hot reloading keeps values, and repeats no stream`, async (t) => {
-    const { procedures, events } = buildProcedures()
-    const { api } = await serve(t, procedures)
-    // In StrictMode, React 19 does not run the effects of an edited component again.
-    const hook = renderHook(t, react, () => usePage(react, api), {}, { isStrict: false })
-    refresh.register(hook.Component, `Component ${version}`)
-    await hook.until((page) => page === 'live a 1, ended x, streaming y')
-    hook.renders.length = 0
+void t.test('hot reloading keeps values, and repeats no stream', async (t) => {
+  const { procedures, events } = buildProcedures()
+  const { api } = await serve(t, procedures)
+  // In StrictMode, React 19 does not run the effects of an edited component again.
+  const hook = renderHook(t, react, () => usePage(react, api), {}, { isStrict: false })
+  refresh.register(hook.Component, 'Component')
+  await hook.until((page) => page === 'live a 1, ended x, streaming y')
+  hook.renders.length = 0
 
-    const Edited: typeof hook.Component = (props) => hook.Component(props)
-    refresh.register(Edited, `Component ${version}`)
-    refresh.performReactRefresh()
-    await hook.until((page) => page === 'live a 2, ended x, streaming y')
-    assertRestarted(t, events, hook.history(String))
-  })
+  const Edited: typeof hook.Component = (props) => hook.Component(props)
+  refresh.register(Edited, 'Component')
+  refresh.performReactRefresh()
+  await hook.until((page) => page === 'live a 2, ended x, streaming y')
+  assertRestarted(t, events, hook.history(String))
+})
 
-  if (version < 19) continue
+void t.test('a hidden <Activity> leaves, and joins when shown', async (t) => {
+  const { procedures, events } = buildProcedures()
+  const { api } = await serve(t, procedures)
+  const { Activity } = react.React as any
+  const wrap = (page: ReactNode, mode: string) => createElement(Activity, { mode }, page)
+  const hook = renderHook(t, react, () => usePage(react, api), 'visible', { wrap })
+  await hook.until((page) => page === 'live a 1, ended x, streaming y')
+  hook.renders.length = 0
 
-  void t.test(`React ${version}: a hidden <Activity> leaves, and joins when shown`, async (t) => {
-    const { procedures, events } = buildProcedures()
-    const { api } = await serve(t, procedures)
-    const { Activity } = react.React as any
-    const wrap = (page: ReactNode, mode: string) => createElement(Activity, { mode }, page)
-    const hook = renderHook(t, react, () => usePage(react, api), 'visible', { wrap })
-    await hook.until((page) => page === 'live a 1, ended x, streaming y')
-    hook.renders.length = 0
-
-    hook.render('hidden')
-    await until(() => events.includes('leave a') && events.includes('cancel y'))
-    hook.render('visible')
-    await hook.until((page) => page === 'live a 2, ended x, streaming y')
-    assertRestarted(t, events, hook.history(String))
-  })
-}
+  hook.render('hidden')
+  await until(() => events.includes('leave a') && events.includes('cancel y'))
+  hook.render('visible')
+  await hook.until((page) => page === 'live a 2, ended x, streaming y')
+  assertRestarted(t, events, hook.history(String))
+})
 
 void t.test('a client with an aborted signal needs no WebSocket class', async (t) => {
   const options = { WebSocket: null as never }

@@ -4,7 +4,7 @@ import t, { type Test } from 'tap'
 import { isDeclaredError, queryOf } from '../../src/client/index.ts'
 import { createProcedure, typed } from '../../src/index.ts'
 import { until } from '../helpers/until.ts'
-import { loadReact, renderHook, serve, VERSIONS } from './helpers.ts'
+import { loadReact, renderHook, serve } from './helpers.ts'
 
 const procedure = createProcedure()
 
@@ -43,63 +43,61 @@ async function start (t: Test) {
   return { events, ...await serve(t, { notes }) }
 }
 
-for (const version of VERSIONS) {
-  const react = loadReact(version)
-  const { createElement } = react.React
-  const { QueryClient, QueryClientProvider, useInfiniteQuery, useMutation, useQuery } = react.query
+const react = loadReact()
+const { createElement } = react.React
+const { QueryClient, QueryClientProvider, useInfiniteQuery, useMutation, useQuery } = react.query
 
-  function provide () {
-    // With a finite `gcTime`, timers would keep the process alive.
-    const forever = { gcTime: Infinity }
-    const client = new QueryClient({ defaultOptions: { queries: forever, mutations: forever } })
-    const wrap = (page: ReactNode) => createElement(QueryClientProvider, { client }, page)
-    return { client, wrap }
-  }
-
-  void t.test(`React ${version}: a new key cancels the running query on the server`, async (t) => {
-    const { api, events } = await start(t)
-    const hook = renderHook(t, react, (text: string) => {
-      return useQuery(queryOf(api.notes.search, { text })).data
-    }, 'slow', provide())
-    // StrictMode makes TanStack Query start, cancel and start the first query.
-    const count = (name: string): number => events.filter((event) => event === name).length
-    await until(() => count('search slow') > count('aborted'))
-    hook.render('b')
-    t.strictSame(await hook.until((data) => data !== undefined), ['b'])
-    await until(() => count('search slow') === count('aborted'))
-  })
-
-  void t.test(`React ${version}: a mutation invalidates the queries of a group`, async (t) => {
-    const { api } = await start(t)
-    const { client, wrap } = provide()
-    const hook = renderHook(t, react, () => ({
-      notes: useQuery(queryOf(api.notes.search, { text: '' })).data,
-      add: useMutation({
-        mutationFn: api.notes.add,
-        onSuccess: () => client.invalidateQueries({ queryKey: ['notes'] })
-      })
-    }), {}, { wrap })
-    const { add } = await hook.until(({ notes }) => notes?.length === 3)
-    t.strictSame(await add.mutateAsync({ text: 'd' }), { at: new Date(0) })
-    await hook.until(({ notes }) => notes?.length === 4)
-
-    const error = await add.mutateAsync({ text: 'b' }).catch((error: unknown) => error)
-    t.strictSame(isDeclaredError(error, api.notes.add, 'DUPLICATE') && error.data, { index: 1 })
-  })
-
-  void t.test(`React ${version}: an infinite query loads page after page`, async (t) => {
-    const { api } = await start(t)
-    const hook = renderHook(t, react, () => {
-      const { data, hasNextPage, fetchNextPage } = useInfiniteQuery({
-        queryKey: ['notes', 'pages'],
-        queryFn: ({ pageParam, signal }) => api.notes.page({ cursor: pageParam }, { signal }),
-        initialPageParam: 0,
-        getNextPageParam: ({ next }) => next
-      })
-      return { pages: data?.pages.map(({ notes }) => notes), hasNextPage, fetchNextPage }
-    }, {}, provide())
-    await (await hook.until(({ hasNextPage }) => hasNextPage)).fetchNextPage()
-    const { pages } = await hook.until(({ hasNextPage }) => !hasNextPage)
-    t.strictSame(pages, [['a', 'b'], ['c']])
-  })
+function provide () {
+  // With a finite `gcTime`, timers would keep the process alive.
+  const forever = { gcTime: Infinity }
+  const client = new QueryClient({ defaultOptions: { queries: forever, mutations: forever } })
+  const wrap = (page: ReactNode) => createElement(QueryClientProvider, { client }, page)
+  return { client, wrap }
 }
+
+void t.test('a new key cancels the running query on the server', async (t) => {
+  const { api, events } = await start(t)
+  const hook = renderHook(t, react, (text: string) => {
+    return useQuery(queryOf(api.notes.search, { text })).data
+  }, 'slow', provide())
+  // StrictMode makes TanStack Query start, cancel and start the first query.
+  const count = (name: string): number => events.filter((event) => event === name).length
+  await until(() => count('search slow') > count('aborted'))
+  hook.render('b')
+  t.strictSame(await hook.until((data) => data !== undefined), ['b'])
+  await until(() => count('search slow') === count('aborted'))
+})
+
+void t.test('a mutation invalidates the queries of a group', async (t) => {
+  const { api } = await start(t)
+  const { client, wrap } = provide()
+  const hook = renderHook(t, react, () => ({
+    notes: useQuery(queryOf(api.notes.search, { text: '' })).data,
+    add: useMutation({
+      mutationFn: api.notes.add,
+      onSuccess: () => client.invalidateQueries({ queryKey: ['notes'] })
+    })
+  }), {}, { wrap })
+  const { add } = await hook.until(({ notes }) => notes?.length === 3)
+  t.strictSame(await add.mutateAsync({ text: 'd' }), { at: new Date(0) })
+  await hook.until(({ notes }) => notes?.length === 4)
+
+  const error = await add.mutateAsync({ text: 'b' }).catch((error: unknown) => error)
+  t.strictSame(isDeclaredError(error, api.notes.add, 'DUPLICATE') && error.data, { index: 1 })
+})
+
+void t.test('an infinite query loads page after page', async (t) => {
+  const { api } = await start(t)
+  const hook = renderHook(t, react, () => {
+    const { data, hasNextPage, fetchNextPage } = useInfiniteQuery({
+      queryKey: ['notes', 'pages'],
+      queryFn: ({ pageParam, signal }) => api.notes.page({ cursor: pageParam }, { signal }),
+      initialPageParam: 0,
+      getNextPageParam: ({ next }) => next
+    })
+    return { pages: data?.pages.map(({ notes }) => notes), hasNextPage, fetchNextPage }
+  }, {}, provide())
+  await (await hook.until(({ hasNextPage }) => hasNextPage)).fetchNextPage()
+  const { pages } = await hook.until(({ hasNextPage }) => !hasNextPage)
+  t.strictSame(pages, [['a', 'b'], ['c']])
+})

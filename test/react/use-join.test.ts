@@ -1,6 +1,6 @@
 import t, { type Test } from 'tap'
 import { until } from '../helpers/until.ts'
-import { loadReact, renderHook, serve, VERSIONS } from './helpers.ts'
+import { loadReact, renderHook, serve } from './helpers.ts'
 import { append, buildProcedures, describe, HISTORY } from './procedures.ts'
 
 async function start (t: Test) {
@@ -8,184 +8,179 @@ async function start (t: Test) {
   return { ...recorded, ...await serve(t, procedures) }
 }
 
-for (const version of VERSIONS) {
-  const react = loadReact(version)
-  const { useJoin, useStatus } = react.hooks
-  const test = (title: string, run: (t: Test) => Promise<void>): void => {
-    void t.test(`React ${version}: ${title}`, run)
+const react = loadReact()
+const { useJoin, useStatus } = react.hooks
+
+void t.test('joins once in StrictMode, applies each message once, and leaves', async (t) => {
+  const { api, app, events } = await start(t)
+  let calls = 0
+  const hook = renderHook(t, react, () => useJoin(api.room, { id: 'a' }, {
+    onMessage: (all, item) => [...all, `${item} ${++calls}`]
+  }), {})
+  await hook.until(({ status }) => status === 'live')
+  app.websock.broadcast('a', 'hello')
+  await hook.until(({ value }) => value?.length === 2)
+  hook.unmount()
+  await until(() => events.includes('leave a'))
+  t.strictSame(hook.history(describe), ['joining', 'live a 1', 'live a 1+hello 1'])
+  t.strictSame(events, ['join a', 'leave a'])
+})
+
+void t.test('joins once in StrictMode, although another effect sends a call', async (t) => {
+  const { api, events } = await start(t)
+  const replies: Array<Promise<void>> = []
+  const hook = renderHook(t, react, () => {
+    const room = useJoin(api.room, { id: 'a' }, { onMessage: append })
+    react.React.useEffect(() => { replies.push(api.flush()) }, [])
+    return room
+  }, {})
+  await hook.until(({ status }) => status === 'live')
+  await Promise.all(replies)
+  t.strictSame(events, ['join a'])
+})
+
+void t.test('reports a reconnect, a revocation and a clean end', async (t) => {
+  const { api, app, network, control } = await start(t)
+  const useRoom = () => useJoin(api.room, { id: 'a' }, { onMessage: append })
+  const hook = renderHook(t, react, useRoom, {})
+  const reaches = (line: string) => hook.until((state) => describe(state) === line)
+
+  await reaches('live a 1')
+  network.disconnect()
+  await reaches('rejoining a 1')
+  control.failures = 1
+  network.reconnect()
+  await reaches('live a 2')
+  await app.websock.revoke('a')
+  const { rejoin } = await reaches('failed a 2 403')
+  rejoin()
+  await reaches('live a 3')
+  await app.websock.endJoins('a')
+  const ended = await reaches('ended a 3')
+
+  t.equal(ended.rejoin, rejoin, '`rejoin` is stable')
+  t.strictSame(hook.history(describe), [
+    'joining', 'live a 1', 'rejoining a 1', 'live a 2', 'failed a 2 403', 'joining', 'live a 3',
+    'ended a 3'
+  ])
+})
+
+void t.test('shows the error of a failed attempt while it keeps trying', async (t) => {
+  const { api, control } = await start(t)
+  control.failures = Infinity
+  const useRoom = () => useJoin(api.room, { id: 'a' }, { onMessage: append })
+  const hook = renderHook(t, react, useRoom, {})
+  await hook.until(({ error }) => error !== undefined)
+  control.failures = 0
+  await hook.until(({ status }) => status === 'live')
+  t.strictSame(hook.history(describe), ['joining', 'joining 500', 'live a 1'])
+})
+
+void t.test('never renders the value of another input, and is idle while disabled', async (t) => {
+  const { api, events } = await start(t)
+  const hook = renderHook(t, react, (id: string) => {
+    return useJoin(api.room, { id }, { enabled: id !== '', onMessage: append })
+  }, '')
+  await hook.until(({ status }) => status === 'idle')
+  for (const id of ['a', 'b', 'a']) {
+    hook.render(id)
+    await hook.until(({ status }, shown) => shown === id && status === 'live')
   }
+  hook.render('')
+  await until(() => events.length === 6)
 
-  test('joins once in StrictMode, applies each message once, and leaves', async (t) => {
-    const { api, app, events } = await start(t)
-    let calls = 0
-    const hook = renderHook(t, react, () => useJoin(api.room, { id: 'a' }, {
-      onMessage: (all, item) => [...all, `${item} ${++calls}`]
-    }), {})
-    await hook.until(({ status }) => status === 'live')
-    app.websock.broadcast('a', 'hello')
-    await hook.until(({ value }) => value?.length === 2)
-    hook.unmount()
-    await until(() => events.includes('leave a'))
-    t.strictSame(hook.history(describe), ['joining', 'live a 1', 'live a 1+hello 1'])
-    t.strictSame(events, ['join a', 'leave a'])
-  })
+  t.strictSame(hook.history((state, id) => `${id}: ${describe(state)}`), [
+    ': idle', 'a: joining', 'a: live a 1', 'b: joining', 'b: live b 1', 'a: joining',
+    'a: live a 2', ': idle'
+  ])
+  t.strictSame(events, ['join a', 'leave a', 'join b', 'leave b', 'join a', 'leave a'])
+})
 
-  test('joins once in StrictMode, although another effect sends a call', async (t) => {
-    const { api, events } = await start(t)
-    const replies: Array<Promise<void>> = []
-    const hook = renderHook(t, react, () => {
-      const room = useJoin(api.room, { id: 'a' }, { onMessage: append })
-      react.React.useEffect(() => { replies.push(api.flush()) }, [])
-      return room
-    }, {})
-    await hook.until(({ status }) => status === 'live')
-    await Promise.all(replies)
-    t.strictSame(events, ['join a'])
-  })
+void t.test('never renders the value of another client', async (t) => {
+  const { api, openClient } = await start(t)
+  const other = await openClient()
+  const hook = renderHook(t, react, (room: typeof api.room) => {
+    return useJoin(room, { id: 'a' }, { onMessage: append })
+  }, api.room)
+  await hook.until(({ status }) => status === 'live')
+  hook.render(other.api.room)
+  await hook.until(({ value }) => value?.[0] === 'a 2')
+  t.strictSame(hook.history((state, room) => `${room === api.room} ${describe(state)}`), [
+    'true joining', 'true live a 1', 'false joining', 'false live a 2'
+  ])
+})
 
-  test('reports a reconnect, a revocation and a clean end', async (t) => {
-    const { api, app, network, control } = await start(t)
-    const useRoom = () => useJoin(api.room, { id: 'a' }, { onMessage: append })
-    const hook = renderHook(t, react, useRoom, {})
-    const reaches = (line: string) => hook.until((state) => describe(state) === line)
+void t.test('stays joined for an equal input, and uses the latest onMessage', async (t) => {
+  const { api, app, events } = await start(t)
+  const hook = renderHook(t, react, (prefix: string) => {
+    const input = prefix === 'old' ? { id: 'a', at: new Date(0) } : { at: new Date(0), id: 'a' }
+    return useJoin(api.room, input, { onMessage: (all, item) => [...all, `${prefix} ${item}`] })
+  }, 'old')
+  await hook.until(({ status }) => status === 'live')
+  hook.render('new')
+  await hook.until((_state, prefix) => prefix === 'new')
+  await api.flush()
+  app.websock.broadcast('a', 'hello')
+  t.equal(describe(await hook.until(({ value }) => value?.length === 2)), 'live a 1+new hello')
+  t.strictSame(events, ['join a'])
+})
 
-    await reaches('live a 1')
-    network.disconnect()
-    await reaches('rejoining a 1')
-    control.failures = 1
-    network.reconnect()
-    await reaches('live a 2')
-    await app.websock.revoke('a')
-    const { rejoin } = await reaches('failed a 2 403')
-    rejoin()
-    await reaches('live a 3')
-    await app.websock.endJoins('a')
-    const ended = await reaches('ended a 3')
-
-    t.equal(ended.rejoin, rejoin, '`rejoin` is stable')
-    t.strictSame(hook.history(describe), [
-      'joining', 'live a 1', 'rejoining a 1', 'live a 2', 'failed a 2 403', 'joining', 'live a 3',
-      'ended a 3'
-    ])
-  })
-
-  test('shows the error of a failed attempt while it keeps trying', async (t) => {
-    const { api, control } = await start(t)
-    control.failures = Infinity
-    const useRoom = () => useJoin(api.room, { id: 'a' }, { onMessage: append })
-    const hook = renderHook(t, react, useRoom, {})
-    await hook.until(({ error }) => error !== undefined)
-    control.failures = 0
-    await hook.until(({ status }) => status === 'live')
-    t.strictSame(hook.history(describe), ['joining', 'joining 500', 'live a 1'])
-  })
-
-  test('never renders the value of another input, and is idle while disabled', async (t) => {
-    const { api, events } = await start(t)
-    const hook = renderHook(t, react, (id: string) => {
-      return useJoin(api.room, { id }, { enabled: id !== '', onMessage: append })
-    }, '')
-    await hook.until(({ status }) => status === 'idle')
-    for (const id of ['a', 'b', 'a']) {
-      hook.render(id)
-      await hook.until(({ status }, shown) => shown === id && status === 'live')
-    }
-    hook.render('')
-    await until(() => events.length === 6)
-
-    t.strictSame(hook.history((state, id) => `${id}: ${describe(state)}`), [
-      ': idle', 'a: joining', 'a: live a 1', 'b: joining', 'b: live b 1', 'a: joining',
-      'a: live a 2', ': idle'
-    ])
-    t.strictSame(events, ['join a', 'leave a', 'join b', 'leave b', 'join a', 'leave a'])
-  })
-
-  test('never renders the value of another client', async (t) => {
-    const { api, openClient } = await start(t)
-    const other = await openClient()
-    const hook = renderHook(t, react, (room: typeof api.room) => {
-      return useJoin(room, { id: 'a' }, { onMessage: append })
-    }, api.room)
-    await hook.until(({ status }) => status === 'live')
-    hook.render(other.api.room)
-    await hook.until(({ value }) => value?.[0] === 'a 2')
-    t.strictSame(hook.history((state, room) => `${room === api.room} ${describe(state)}`), [
-      'true joining', 'true live a 1', 'false joining', 'false live a 2'
-    ])
-  })
-
-  test('stays joined for an equal input, and uses the latest onMessage', async (t) => {
-    const { api, app, events } = await start(t)
-    const hook = renderHook(t, react, (prefix: string) => {
-      const input = prefix === 'old' ? { id: 'a', at: new Date(0) } : { at: new Date(0), id: 'a' }
-      return useJoin(api.room, input, { onMessage: (all, item) => [...all, `${prefix} ${item}`] })
-    }, 'old')
-    await hook.until(({ status }) => status === 'live')
-    hook.render('new')
-    await hook.until((_state, prefix) => prefix === 'new')
-    await api.flush()
-    app.websock.broadcast('a', 'hello')
-    t.equal(describe(await hook.until(({ value }) => value?.length === 2)), 'live a 1+new hello')
-    t.strictSame(events, ['join a'])
-  })
-
-  test('keeps its value when the missed messages are replayed', async (t) => {
-    const { api, app, network } = await start(t)
-    const hook = renderHook(t, react, () => ({
-      plain: useJoin(api.history, undefined, { onMessage: (all, { text }) => [...all, text] }),
-      custom: useJoin(api.history, undefined, {
-        onJoin: (result, previous?: string) => previous ?? result.join(),
-        onMessage: (all, { text }) => `${all}, ${text}`
-      })
-    }), {})
-    await hook.until(({ custom }) => custom.status === 'live')
-    await app.websock.broadcast(HISTORY, { text: 'one' })
-    await hook.until(({ plain }) => plain.value?.length === 2)
-    network.disconnect()
-    await app.websock.broadcast(HISTORY, { text: 'two' })
-    network.reconnect()
-    const { plain, custom } = await hook.until(({ plain, custom }) => {
-      return plain.value?.at(-1) === 'two' && custom.value?.endsWith('two') === true
+void t.test('keeps its value when the missed messages are replayed', async (t) => {
+  const { api, app, network } = await start(t)
+  const hook = renderHook(t, react, () => ({
+    plain: useJoin(api.history, undefined, { onMessage: (all, { text }) => [...all, text] }),
+    custom: useJoin(api.history, undefined, {
+      onJoin: (result, previous?: string) => previous ?? result.join(),
+      onMessage: (all, { text }) => `${all}, ${text}`
     })
-    t.strictSame([plain.value, custom.value], [['snapshot', 'one', 'two'], 'snapshot, one, two'])
+  }), {})
+  await hook.until(({ custom }) => custom.status === 'live')
+  await app.websock.broadcast(HISTORY, { text: 'one' })
+  await hook.until(({ plain }) => plain.value?.length === 2)
+  network.disconnect()
+  await app.websock.broadcast(HISTORY, { text: 'two' })
+  network.reconnect()
+  const { plain, custom } = await hook.until(({ plain, custom }) => {
+    return plain.value?.at(-1) === 'two' && custom.value?.endsWith('two') === true
   })
+  t.strictSame([plain.value, custom.value], [['snapshot', 'one', 'two'], 'snapshot, one, two'])
+})
 
-  test('fails and leaves when onMessage or onJoin throws', async (t) => {
-    const { api, app, events } = await start(t)
-    const fail = (): string[] => { throw new Error('a bug') }
-    const hook = renderHook(t, react, () => [
-      useJoin(api.room, { id: 'a' }, { onMessage: fail }),
-      useJoin(api.room, { id: 'b' }, { onJoin: fail, onMessage: append })
-    ], {})
-    await hook.until(([first]) => first?.status === 'live')
-    app.websock.broadcast('a', 'hello')
-    const states = await hook.until((all) => all.every(({ status }) => status === 'failed'))
-    t.strictSame(states.map(describe), ['failed a 1 a bug', 'failed a bug'])
-    await until(() => events.includes('leave a') && events.includes('leave b'))
-  })
+void t.test('fails and leaves when onMessage or onJoin throws', async (t) => {
+  const { api, app, events } = await start(t)
+  const fail = (): string[] => { throw new Error('a bug') }
+  const hook = renderHook(t, react, () => [
+    useJoin(api.room, { id: 'a' }, { onMessage: fail }),
+    useJoin(api.room, { id: 'b' }, { onJoin: fail, onMessage: append })
+  ], {})
+  await hook.until(([first]) => first?.status === 'live')
+  app.websock.broadcast('a', 'hello')
+  const states = await hook.until((all) => all.every(({ status }) => status === 'failed'))
+  t.strictSame(states.map(describe), ['failed a 1 a bug', 'failed a bug'])
+  await until(() => events.includes('leave a') && events.includes('leave b'))
+})
 
-  test('fails for an input that cannot be sent, and recovers with the next', async (t) => {
-    const { api } = await start(t)
-    const hook = renderHook(t, react, (at: Date) => {
-      return useJoin(api.room, { id: 'a', at }, { onMessage: append })
-    }, new Date(NaN))
-    const { error } = await hook.until(({ status }) => status === 'failed')
-    t.match(error?.message, /invalid Date/)
-    hook.render(new Date(0))
-    await hook.until(({ status }) => status === 'live')
-  })
+void t.test('fails for an input that cannot be sent, and recovers with the next', async (t) => {
+  const { api } = await start(t)
+  const hook = renderHook(t, react, (at: Date) => {
+    return useJoin(api.room, { id: 'a', at }, { onMessage: append })
+  }, new Date(NaN))
+  const { error } = await hook.until(({ status }) => status === 'failed')
+  t.match(error?.message, /invalid Date/)
+  hook.render(new Date(0))
+  await hook.until(({ status }) => status === 'live')
+})
 
-  test('follows the status of the client, and fails when that is closed', async (t) => {
-    const { api, client, network } = await start(t)
-    const hook = renderHook(t, react, () => ({
-      connection: useStatus(client),
-      room: useJoin(api.room, { id: 'a' }, { onMessage: append })
-    }), {})
-    t.equal((await hook.until(({ room }) => room.status === 'live')).connection, 'open')
-    network.disconnect()
-    await hook.until(({ connection }) => connection === 'connecting')
-    client.close()
-    const { connection, room } = await hook.until(({ room }) => room.status === 'failed')
-    t.strictSame([connection, describe(room)], ['closed', 'failed a 1 closed'])
-  })
-}
+void t.test('follows the status of the client, and fails when that is closed', async (t) => {
+  const { api, client, network } = await start(t)
+  const hook = renderHook(t, react, () => ({
+    connection: useStatus(client),
+    room: useJoin(api.room, { id: 'a' }, { onMessage: append })
+  }), {})
+  t.equal((await hook.until(({ room }) => room.status === 'live')).connection, 'open')
+  network.disconnect()
+  await hook.until(({ connection }) => connection === 'connecting')
+  client.close()
+  const { connection, room } = await hook.until(({ room }) => room.status === 'failed')
+  t.strictSame([connection, describe(room)], ['closed', 'failed a 1 closed'])
+})

@@ -1,6 +1,6 @@
 import t, { type Test } from 'tap'
 import { until } from '../helpers/until.ts'
-import { loadReact, renderHook, serve, VERSIONS } from './helpers.ts'
+import { loadReact, renderHook, serve } from './helpers.ts'
 import { buildProcedures, describe } from './procedures.ts'
 
 async function start (t: Test) {
@@ -8,104 +8,99 @@ async function start (t: Test) {
   return { events, ...await serve(t, procedures) }
 }
 
-for (const version of VERSIONS) {
-  const react = loadReact(version)
-  const { useStream } = react.hooks
-  const test = (title: string, run: (t: Test) => Promise<void>): void => {
-    void t.test(`React ${version}: ${title}`, run)
-  }
+const react = loadReact()
+const { useStream } = react.hooks
 
-  test('reads a stream once in StrictMode, and again at restart', async (t) => {
-    const { api, events } = await start(t)
-    const hook = renderHook(t, react, () => useStream(api.words, { words: ['a', 'b'] }), {})
-    const first = await hook.until(({ status }) => status === 'ended')
-    first.restart()
-    const second = await hook.until(({ status, value }) => {
-      return status === 'ended' && value !== first.value
+void t.test('reads a stream once in StrictMode, and again at restart', async (t) => {
+  const { api, events } = await start(t)
+  const hook = renderHook(t, react, () => useStream(api.words, { words: ['a', 'b'] }), {})
+  const first = await hook.until(({ status }) => status === 'ended')
+  first.restart()
+  const second = await hook.until(({ status, value }) => {
+    return status === 'ended' && value !== first.value
+  })
+  await api.flush()
+  t.strictSame([first.value, second.value], [['a', 'b'], ['a', 'b']])
+  t.strictSame(events, ['start ab', 'end ab', 'start ab', 'end ab'])
+})
+
+void t.test('cancels on the server for a new input, when disabled or unmounted', async (t) => {
+  const { api, events } = await start(t)
+  const hook = renderHook(t, react, (word: string) => {
+    return useStream(api.words, { words: [word], hang: true }, {
+      enabled: word !== '',
+      initial: '>',
+      onMessage: (text, token) => text + token
     })
-    await api.flush()
-    t.strictSame([first.value, second.value], [['a', 'b'], ['a', 'b']])
-    t.strictSame(events, ['start ab', 'end ab', 'start ab', 'end ab'])
-  })
+  }, 'a')
+  for (const word of ['a', 'b', '', 'c']) {
+    hook.render(word)
+    await hook.until(({ value }, shown) => shown === word && value === `>${word}`)
+  }
+  hook.unmount()
+  await until(() => events.length === 6)
 
-  test('cancels on the server for a new input, when disabled and when unmounted', async (t) => {
-    const { api, events } = await start(t)
-    const hook = renderHook(t, react, (word: string) => {
-      return useStream(api.words, { words: [word], hang: true }, {
-        enabled: word !== '',
-        initial: '>',
-        onMessage: (text, token) => text + token
-      })
-    }, 'a')
-    for (const word of ['a', 'b', '', 'c']) {
-      hook.render(word)
-      await hook.until(({ value }, shown) => shown === word && value === `>${word}`)
-    }
-    hook.unmount()
-    await until(() => events.length === 6)
+  t.strictSame(hook.history((state, word) => `${word}: ${describe(state)}`), [
+    'a: streaming >', 'a: streaming >a', 'b: streaming >', 'b: streaming >b', ': idle >',
+    'c: streaming >', 'c: streaming >c'
+  ])
+  t.strictSame(events.filter((event) => event.startsWith('cancel')), [
+    'cancel a', 'cancel b', 'cancel c'
+  ])
+})
 
-    t.strictSame(hook.history((state, word) => `${word}: ${describe(state)}`), [
-      'a: streaming >', 'a: streaming >a', 'b: streaming >', 'b: streaming >b', ': idle >',
-      'c: streaming >', 'c: streaming >c'
-    ])
-    t.strictSame(events.filter((event) => event.startsWith('cancel')), [
-      'cancel a', 'cancel b', 'cancel c'
-    ])
-  })
+void t.test('fails with its value when the connection is lost, and never reruns', async (t) => {
+  const { api, events, network } = await start(t)
+  const hook = renderHook(t, react, () => useStream(api.words, { words: ['a'], hang: true }), {})
+  await hook.until(({ value }) => value.length === 1)
+  network.cut()
+  t.equal(describe(await hook.until(({ status }) => status === 'failed')), 'failed a lost')
+  await api.flush(undefined, { retry: true })
+  t.strictSame(events.filter((event) => event.startsWith('start')), ['start a'])
+})
 
-  test('fails with its value when the connection is lost, and does not run again', async (t) => {
-    const { api, events, network } = await start(t)
-    const hook = renderHook(t, react, () => useStream(api.words, { words: ['a'], hang: true }), {})
-    await hook.until(({ value }) => value.length === 1)
-    network.cut()
-    t.equal(describe(await hook.until(({ status }) => status === 'failed')), 'failed a lost')
-    await api.flush(undefined, { retry: true })
-    t.strictSame(events.filter((event) => event.startsWith('start')), ['start a'])
-  })
+void t.test('fails and cancels when onMessage throws', async (t) => {
+  const { api, events } = await start(t)
+  const hook = renderHook(t, react, () => useStream(api.words, { words: ['a'], hang: true }, {
+    initial: '',
+    onMessage: (): string => { throw new Error('a bug') }
+  }), {})
+  t.equal(describe(await hook.until(({ status }) => status === 'failed')), 'failed a bug')
+  await until(() => events.includes('cancel a'))
+})
 
-  test('fails and cancels when onMessage throws', async (t) => {
-    const { api, events } = await start(t)
-    const hook = renderHook(t, react, () => useStream(api.words, { words: ['a'], hang: true }, {
-      initial: '',
-      onMessage: (): string => { throw new Error('a bug') }
-    }), {})
-    t.equal(describe(await hook.until(({ status }) => status === 'failed')), 'failed a bug')
-    await until(() => events.includes('cancel a'))
-  })
+void t.test('returns undefined if onMessage does, instead of the initial value', async (t) => {
+  const { api } = await start(t)
+  const hook = renderHook(t, react, () => useStream(api.words, { words: ['a'] }, {
+    initial: 'waiting' as string | undefined,
+    onMessage: () => undefined
+  }), {})
+  t.equal((await hook.until(({ status }) => status === 'ended')).value, undefined)
+})
 
-  test('returns undefined if onMessage does, instead of the initial value', async (t) => {
-    const { api } = await start(t)
-    const hook = renderHook(t, react, () => useStream(api.words, { words: ['a'] }, {
-      initial: 'waiting' as string | undefined,
-      onMessage: () => undefined
-    }), {})
-    t.equal((await hook.until(({ status }) => status === 'ended')).value, undefined)
-  })
+void t.test('keeps the identity of an initial value that is written inline', async (t) => {
+  const { api } = await start(t)
+  const hook = renderHook(t, react, (_count: number) => useStream(api.words, { words: [] }, {
+    initial: { text: '' },
+    onMessage: (_value, text) => ({ text })
+  }), 1)
+  const { value } = await hook.until(({ status }) => status === 'ended')
+  hook.render(2)
+  t.equal((await hook.until((_state, count) => count === 2)).value, value)
+})
 
-  test('keeps the identity of an initial value that is written inline', async (t) => {
-    const { api } = await start(t)
-    const hook = renderHook(t, react, (_count: number) => useStream(api.words, { words: [] }, {
-      initial: { text: '' },
-      onMessage: (_value, text) => ({ text })
-    }), 1)
-    const { value } = await hook.until(({ status }) => status === 'ended')
-    hook.render(2)
-    t.equal((await hook.until((_state, count) => count === 2)).value, value)
-  })
-
-  test('starts over when the content of a Map, a Set, a bigint or bytes changes', async (t) => {
-    const { api } = await start(t)
-    const inputs = [
-      new Map([[1, 1]]), new Map([[1, 2]]), new Set([1]), new Set([2]), 1n, 2n,
-      Uint8Array.of(1).buffer, Uint8Array.of(2).buffer
-    ]
-    const hook = renderHook(t, react, (index: number) => {
-      const options = { initial: index, onMessage: (value: number) => value }
-      return useStream(api.words, inputs[index] as never, options)
-    }, 0)
-    for (const index of inputs.keys()) {
-      hook.render(index)
-      t.equal((await hook.until((_state, shown) => shown === index)).value, index)
-    }
-  })
-}
+void t.test('starts over when the content of a Map, Set, bigint or bytes changes', async (t) => {
+  const { api } = await start(t)
+  const inputs = [
+    new Map([[1, 1]]), new Map([[1, 2]]), new Set([1]), new Set([2]), 1n, 2n,
+    Uint8Array.of(1).buffer, Uint8Array.of(2).buffer
+  ]
+  const hook = renderHook(t, react, (index: number) => {
+    const options = { initial: index, onMessage: (value: number) => value }
+    return useStream(api.words, inputs[index] as never, options)
+  }, 0)
+  for (const index of inputs.keys()) {
+    hook.render(index)
+    t.equal((await hook.until((_state, shown) => shown === index)).value, index)
+  }
+})

@@ -2,10 +2,8 @@
 // must be assignable to them.
 import type { NatsConnection } from '@nats-io/transport-node'
 import { Cluster, Redis } from 'ioredis'
-import { Redis as Redis5 } from 'ioredis5'
 import { Client, Pool } from 'pg'
 import { createClient, createCluster, createSentinel } from 'redis'
-import { createClient as createClient5 } from 'redis5'
 import { topic, type Engine } from '../../src/index.ts'
 import { natsEngine } from '../../src/engines/nats-engine.ts'
 import { encodeBroadcast, postgresEngine } from '../../src/engines/postgres-engine.ts'
@@ -15,11 +13,9 @@ import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 redisEngine(createClient()) satisfies Engine
 redisEngine(createClient({ RESP: 2 }), { sharded: true })
 redisEngine(createClient({ RESP: 3, disableOfflineQueue: true }), { prefix: 'app:' })
-redisEngine(createClient5())
-redisEngine(createClient5({ RESP: 3, clientSideCache: { ttl: 0 } }))
+redisEngine(createClient({ RESP: 3, clientSideCache: { ttl: 0 } }))
 redisEngine(new Redis())
 redisEngine(new Redis('redis://localhost', { keyPrefix: 'x' }), {})
-redisEngine(new Redis5())
 natsEngine({} as NatsConnection) satisfies Engine
 natsEngine({} as NatsConnection, { prefix: 'app' })
 new MemoryNetwork().createEngine() satisfies Engine

@@ -42,7 +42,7 @@ export const withTypebox: FastifyPluginAsyncTypebox = async (app) => {
   })
 }
 
-// The guide teaches an intersection, because TypeScript 5.6 to 5.9 reject the generic above.
+// The guide teaches an intersection.
 type Intersected = FastifyRequest & { params: Static<typeof Params>, query: Static<typeof Query> }
 app.route({
   ...route,

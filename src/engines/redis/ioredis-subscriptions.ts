@@ -14,9 +14,8 @@ const SURPLUS_REPLY = /Command queue state error.* Last (reply:|error: (MOVED|NO
 /**
  * Calls `onUnsubscribed` for each `sunsubscribe` on the current socket of an `ioredis` client.
  *
- * Version 5 has no event for the notice of a moved slot: it drops the notice during a PING, and
- * takes it for the reply to any other command. Version 6 takes it for the reply to a SUNSUBSCRIBE.
- * But both first remove the channel from their set of subscriptions, which is observed here.
+ * Its `moved` event misses a notice that it takes for the reply to a SUNSUBSCRIBE. But it first
+ * removes the channel from its set of subscriptions, which is observed here.
  */
 export function observeSunsubscribes (
   { condition }: SubscriptionOwner, onUnsubscribed: (channel: string) => void

@@ -3,7 +3,7 @@ type Decoder = Record<typeof CALLBACKS[number], Callback>
 type Callback = (reply: unknown) => unknown
 
 export interface DecoderOwner {
-  /** Not documented, and missing before version 5.11. */
+  /** Not documented. */
   _getQueue? (): { readonly decoder?: Partial<Decoder> } | undefined
 }
 

@@ -18,20 +18,12 @@ export const defineWebsocketRoute: DefineWebsocketRoute<FastifyTypeProviderDefau
  * Returns a `defineWebsocketRoute` that infers types from schemas with a Fastify type provider.
  *
  * To add a hook, spread the route where you mount it, and annotate the request as
- * `FastifyRequest & { params: P, query: Q }`. TypeScript 5.6 to 5.9 reject
- * `FastifyRequest<{ Params: P }>` there. If the app lacks the route's type provider, or the
+ * `FastifyRequest & { params: P, query: Q }`. If the app lacks the route's type provider, or the
  * annotation contradicts the schema, the error ends with
  * `Type 'unknown' is not assignable to type …`.
  *
  * With json-schema-to-ts, set `keepDefaultedPropertiesOptional: true` in the provider's
  * `ValidatorSchemaOptions`, because received messages do not get defaults.
- *
- * With TypeBox 0.34, `Type.Date` and `Type.Uint8Array` work only in what you receive, with both a
- * codec and `TypeBoxValidatorCompiler`. A custom kind around a discriminated union is not applied.
- * Ajv cannot compile a `Type.Recursive` object at the top of a schema, so nest it or share it with
- * `app.addSchema`.
- *
- * With zod 3, the declarations of `fastify-type-provider-zod` 4 can need `skipLibCheck`.
  *
  * @example
  * const { defineWebsocketRoute } = withTypeProvider<TypeBoxTypeProvider>()

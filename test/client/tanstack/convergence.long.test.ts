@@ -12,9 +12,7 @@ import { startProxy } from '../../helpers/proxy.ts'
 import { FUZZ_SEED, pick, randomFrom, type Random } from '../../helpers/random.ts'
 import { CAMPAIGN } from '../../helpers/scale.ts'
 import { until } from '../../helpers/until.ts'
-import {
-  openScreen, serveStore, settle, statusError, Store, TANSTACK_VERSIONS, type Tanstack
-} from './helpers.ts'
+import { openScreen, serveStore, settle, statusError, Store } from './helpers.ts'
 
 const BURSTS = CAMPAIGN ? 120 : 12
 const ACTIONS_PER_BURST = 8
@@ -22,25 +20,23 @@ const ACTIONS_PER_BURST = 8
 const BURSTS_PER_OUTAGE = 6
 
 interface Variant {
-  readonly version: string
-  readonly tanstack: Tanstack
   readonly isKept: boolean
   readonly isPolling: boolean
 }
 
 type Node = Awaited<ReturnType<typeof startNode>>
 
-const VARIANTS = TANSTACK_VERSIONS.flatMap(([version, tanstack], index): Variant[] => [
-  { version, tanstack, isKept: false, isPolling: false },
-  { version, tanstack, isKept: true, isPolling: false },
-  ...index === 0 ? [] : [{ version, tanstack, isKept: false, isPolling: true }]
-])
+const VARIANTS: readonly Variant[] = [
+  { isKept: false, isPolling: false },
+  { isKept: true, isPolling: false },
+  { isKept: false, isPolling: true }
+]
 
 t.jobs = VARIANTS.length
 for (const [index, variant] of VARIANTS.entries()) {
   const topic = variant.isKept ? 'a topic with history' : 'a plain topic'
   const transport = variant.isPolling ? 'long polling' : 'WebSockets'
-  const title = `screens become current and then quiet: ${variant.version}, ${topic}, ${transport}`
+  const title = `screens become current and then quiet: ${topic}, ${transport}`
   const skip = skipWithout('redis-server')
   void t.test(title, { skip }, (t) => run(t, variant, FUZZ_SEED + index))
 }
@@ -76,7 +72,7 @@ async function startNode (t: Test, store: Store, brokerPort: number, variant: Va
   const { app, port } = await serveStore(t, store, { engine })
   await app.websock.engineReady()
   const clientLink = await startProxy(t, port)
-  const screen = openScreen(t, variant.tanstack, `ws://127.0.0.1:${clientLink.port}/`, {
+  const screen = openScreen(t, `ws://127.0.0.1:${clientLink.port}/`, {
     giveUp: {},
     ...variant.isPolling && { WebSocket: PollingWebSocket }
   })

@@ -1,4 +1,4 @@
-import * as current from '@tanstack/react-query'
+import * as tanstack from '@tanstack/react-query'
 import { WebSocket } from 'ws'
 import {
   connect, createApi, infiniteQueryOf, queryOf, refetchOn,
@@ -7,13 +7,6 @@ import {
 import { createProcedure, topic, typed, type WebsockOptions } from '../../../src/index.ts'
 import { startServer, type App, type Teardown } from '../../helpers/server.ts'
 import { gate, until } from '../../helpers/until.ts'
-
-export type Tanstack = typeof current
-
-export const TANSTACK_VERSIONS: ReadonlyArray<readonly [name: string, tanstack: Tanstack]> = [
-  ['TanStack Query 5.0.0', require('react-query-oldest') as Tanstack],
-  ['the current TanStack Query', current]
-]
 
 export const PLAIN = topic<{ Message: RefetchMessage }>('changes')
 export const KEPT = topic<{ Message: RefetchMessage }>('kept changes', {
@@ -100,9 +93,7 @@ type ScreenOptions = ClientOptions<any, 'event', 'ref'>
 type JoinOptions = Partial<RefetchOnOptions<RefetchMessage, unknown>>
 
 /** A client and its cache, whose data never expires. */
-export function openScreen (
-  t: Teardown, tanstack: Tanstack, url: string, options: ScreenOptions = {}
-) {
+export function openScreen (t: Teardown, url: string, options: ScreenOptions = {}) {
   let socket: WebSocket | undefined
   class RecordedWebSocket extends WebSocket {
     constructor (address: string | URL, protocols?: string | string[]) {
@@ -131,7 +122,7 @@ export function openScreen (
   })
 
   /** Mounts a query, as `useQuery` does. */
-  function show (queryOptions: current.QueryObserverOptions<any, any, any, any, any>) {
+  function show (queryOptions: tanstack.QueryObserverOptions<any, any, any, any, any>) {
     const observer = new tanstack.QueryObserver(queryClient, queryOptions)
     const hide = observer.subscribe(() => {})
     return { observer, hide, get data (): unknown { return observer.getCurrentResult().data } }
@@ -193,13 +184,12 @@ export async function settle (app: App, store: Store, screen: Screen): Promise<v
 /** A store, its server and a screen that has not joined. */
 export async function setUp (
   t: Teardown,
-  tanstack = current,
   options: ScreenOptions & { isKept?: boolean, websock?: WebsockOptions } = {}
 ) {
   const { isKept, websock, ...clientOptions } = options
   const store = new Store(isKept)
   const { app, url } = await serveStore(t, store, websock)
-  const screen = openScreen(t, tanstack, url('/'), clientOptions)
+  const screen = openScreen(t, url('/'), clientOptions)
   return {
     ...screen,
     app,

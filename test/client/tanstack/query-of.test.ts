@@ -5,7 +5,7 @@ import { infiniteQueryOf, queryOf } from '../../../src/client/index.ts'
 import { createCaller } from '../../../src/index.ts'
 import { until } from '../../helpers/until.ts'
 import { replace } from '../simulation.ts'
-import { setUp, TANSTACK_VERSIONS } from './helpers.ts'
+import { setUp } from './helpers.ts'
 
 void t.test('inputs that differ in a set, a map or a bigint have different hashes', async (t) => {
   const { api } = await setUp(t)
@@ -53,17 +53,15 @@ void t.test('a next page that is not an object is an error of the query', async 
   await t.rejects(pages, /next must return an object/)
 })
 
-for (const [version, library] of TANSTACK_VERSIONS) {
-  void t.test(`${version}: an infinite query loads every page under its own key`, async (t) => {
-    const page = await setUp(t, library)
-    page.store.rows.splice(0, 4, 5, 6, 7)
-    await page.queryClient.fetchQuery(queryOf(page.api.rows.page, {}))
-    const list = page.showList()
-    await until(() => list.values() !== undefined)
-    while (list.observer.getCurrentResult().hasNextPage) await list.observer.fetchNextPage()
-    t.strictSame(list.values(), [5, 6, 7])
-  })
-}
+void t.test('an infinite query loads every page under its own key', async (t) => {
+  const page = await setUp(t)
+  page.store.rows.splice(0, 4, 5, 6, 7)
+  await page.queryClient.fetchQuery(queryOf(page.api.rows.page, {}))
+  const list = page.showList()
+  await until(() => list.values() !== undefined)
+  while (list.observer.getCurrentResult().hasNextPage) await list.observer.fetchNextPage()
+  t.strictSame(list.values(), [5, 6, 7])
+})
 
 void t.test('a server prefetches through a caller, under the keys of the client', async (t) => {
   const page = await setUp(t)

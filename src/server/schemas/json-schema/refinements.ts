@@ -13,7 +13,7 @@ import { cloneSchema, type SchemaObject } from './subschemas.ts'
 
 const REFINE = '~refine'
 
-/** The items of a `~refine` array. Their form differs between versions of TypeBox. */
+/** The items of a `~refine` array. */
 export type Refinements = readonly unknown[]
 
 export function isRefined (schema: SchemaObject): boolean {
@@ -40,9 +40,7 @@ export function withRefinements (schema: SchemaObject, added: Refinements): Sche
 
 /** Returns a schema that has only this refinement. */
 export function toRefinement (check: (value: unknown) => boolean, message: string): SchemaObject {
-  // Earlier versions of TypeBox 1 read `callback` or `refine`, and `message`.
-  const refinement = { check, error: () => message, callback: check, refine: check, message }
-  return withRefinements({}, [refinement])
+  return withRefinements({}, [{ check, error: () => message }])
 }
 
 function refinementsOf (schema: SchemaObject): Refinements {

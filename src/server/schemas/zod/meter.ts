@@ -8,10 +8,9 @@ import type { ZodDefinition, ZodIssue, ZodPayload, ZodRun, ZodSchema } from './z
 
 /*
  * Limits what one of our parses costs, without changing its verdict or its first issues. zod's own
- * `abortEarly` is missing in older versions, and passes over records and failed checks.
+ * `abortEarly` passes over records and failed checks.
  *
- * The wrappers are added in place, and do nothing in the app's own parses. None throws, because
- * zod 4.5 and 4.6 keep a value for ever if an exception passes through a recursive schema.
+ * The wrappers are added in place, and do nothing in the app's own parses.
  */
 
 /** The message of the issue that stands for what was skipped. */

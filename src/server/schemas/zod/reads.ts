@@ -2,7 +2,7 @@ import { isRecord } from '../../../wire/objects.ts'
 import { readsFor } from '../limits/budget.ts'
 import type { ZodDefinition } from './zod.ts'
 
-/** zod 4.5 and later keep about 400 bytes for each attempt, until the parse ends. */
+/** zod keeps about 400 bytes for each attempt, until the parse ends. */
 const READS_PER_OBJECT = 3
 /** Passing over a key costs far less than trying a schema. */
 const KEYS_PER_READ = 8
