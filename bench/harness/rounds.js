@@ -14,10 +14,11 @@ const FULL_CORE = 0.9
  * Calls `open(row)` once and `measure(row)` once per round. A row that fails is reported in
  * `leftOut`. If the first row fails there is no baseline, so this function throws.
  *
- * With `isPooled`, a row's value is the mean of all its operations instead of the median of its
- * slices, which would hide a cost that few slices have. Each slice must then report its `total`.
+ * With `isSideBySide`, the rows of a round run at once. A row's value is then the mean of all its
+ * operations instead of the median of its slices, which would hide a cost that few slices have.
+ * Each slice must report its `total`.
  */
-async function measureInTurn ({ rows, rounds, open, measure, isPooled = false }) {
+async function measureInTurn ({ rows, rounds, open, measure, isSideBySide = false }) {
   const leftOut = []
   const present = []
   const attempt = async (row, action) => {
@@ -33,13 +34,15 @@ async function measureInTurn ({ rows, rounds, open, measure, isPooled = false })
     if (await attempt(row, async () => { await open(row); return true })) present.push(row)
   }
   const slices = new Map(rows.map((row) => [row, []]))
-  for (let round = 0; round < rounds; round++) {
-    for (const row of [...present]) {
-      const slice = await attempt(row, measure)
-      if (slice !== undefined) slices.get(row).push(slice)
-    }
+  const addSlice = async (row) => {
+    const slice = await attempt(row, measure)
+    if (slice !== undefined) slices.get(row).push(slice)
   }
-  const samplesOf = (row) => isPooled ? [pool(slices.get(row))] : slices.get(row)
+  for (let round = 0; round < rounds; round++) {
+    if (isSideBySide) await Promise.all(present.map(addSlice))
+    else for (const row of [...present]) await addSlice(row)
+  }
+  const samplesOf = (row) => isSideBySide ? [pool(slices.get(row))] : slices.get(row)
   const baseline = samplesOf(rows[0])
   return {
     rows: present.map((row) => {

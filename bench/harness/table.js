@@ -18,8 +18,8 @@ const WARM_UP_CONNECTIONS = 1000
  * A warm-up by CPU time also lasts for at least `warmUpOperations` operations.
  * `prepare(row)` runs when the connections of a row have opened.
  *
- * With `hasLongCollections`, the CPU time of a slice includes a garbage collection that outlasts
- * it, and the slices of a launch are pooled.
+ * `isSideBySide` is for CPU time that includes long garbage collections. All rows then run at once,
+ * a slice includes a collection that outlasts it, and the slices of a launch are pooled.
  */
 function measureTable (options) {
   const { launches = options.mode.launches } = options
@@ -38,7 +38,7 @@ function measureRows ({
   keepOpen = true,
   rounds = mode.rounds,
   isCpu = false,
-  hasLongCollections = false,
+  isSideBySide = false,
   sliceMs = mode.sliceMs,
   warmUpMs = Math.max(mode.firstSliceMs, sliceMs),
   warmUpOperations = 0
@@ -65,12 +65,13 @@ function measureRows ({
       const after = await server.usage()
       const serverCpu = cpuShare(before[0], after)
       const busy = busyCores(before[1], readMachineUsage())
-      const settled = hasLongCollections ? await server.waitUntilIdle() : after
+      const settled = isSideBySide ? await server.waitUntilIdle() : after
       return {
         ...result,
         value: isCpu ? cpuPerOperation(before[0], settled, result) : result.value,
         serverCpu,
-        othersCpu: busy && Math.max(0, busy - serverCpu - result.loadCpu)
+        // Side by side, the other rows would count as other processes.
+        othersCpu: isSideBySide ? 0 : busy && Math.max(0, busy - serverCpu - result.loadCpu)
       }
     }
     const warmUp = async (row) => {
@@ -94,7 +95,7 @@ function measureRows ({
       return await measureInTurn({
         rows,
         rounds,
-        isPooled: hasLongCollections,
+        isSideBySide,
         // The unmeasured first slice lets the JIT compilers of server and load generator finish.
         open: async (row) => {
           if (!keepOpen) return runAlone(row, Math.min(connections, WARM_UP_CONNECTIONS))

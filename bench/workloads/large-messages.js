@@ -3,8 +3,8 @@
 const { measureTable } = require('../harness/table')
 const { BINARY_ROWS, LARGE_JSON_ROWS } = require('./rows')
 
-/** A major garbage collection takes tens of milliseconds, so a slice must be much longer. */
-const SLICE_FACTOR = 2
+/** The servers share a core, and each needs time for many major garbage collections. */
+const SLICE_FACTOR = 14
 
 const MESSAGES = [
   { name: 'large-json', title: 'Typed JSON, 200 kB', rows: LARGE_JSON_ROWS, connections: 16 },
@@ -33,7 +33,8 @@ module.exports = MESSAGES.map(({ name, title, rows, connections }) => ({
           rows: rows.map((row) => ({ ...row, options: { ...row.options, hasAppHeap } })),
           connections,
           isCpu: true,
-          hasLongCollections: true,
+          isSideBySide: true,
+          warmUpMs: context.mode.firstSliceMs,
           sliceMs: SLICE_FACTOR * context.mode.sliceMs,
           // Each workload is named after its payload, unless the row has a format of its own.
           ask: ({ payload = name }) => ['echo', { payload, inFlight: 1 }]
