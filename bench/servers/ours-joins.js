@@ -1,13 +1,9 @@
 'use strict'
 
 const { sayMessage } = require('../load/messages')
-const { Say, Type } = require('./schemas')
 
 const KEEP = { messages: 100, ms: 600_000 }
 const MESSAGE = JSON.parse(sayMessage(0))
-
-const Room = Type.Object({ room: Type.Integer() })
-const Go = Type.Object({ event: Type.Literal('go'), count: Type.Integer() })
 
 /**
  * This library's tasks for joins. A client joins a room by its number, and a trigger broadcasts to
@@ -16,6 +12,7 @@ const Go = Type.Object({ event: Type.Literal('go'), count: Type.Integer() })
 module.exports = {
   /** The baseline without a join: every connection is in room 0 from its start. */
   withoutJoin (context) {
+    const { Go, Say } = require('./schemas')
     const { enter, go } = buildRooms(context)
     return {
       schema: { websocket: { receive: Go, send: Say } },
@@ -27,6 +24,7 @@ module.exports = {
   },
 
   join (context) {
+    const { Go, Room, Say, Type } = require('./schemas')
     const { enter, go } = buildRooms(context)
     const open = context.websock.createProcedure().join({
       input: Room,

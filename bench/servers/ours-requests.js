@@ -1,7 +1,5 @@
 'use strict'
 
-const typeBox = require('./schemas')
-
 /** This library's tasks for `requests` and `streams`. `variant.schemas` is `zod` or `TypeBox`. */
 module.exports = {
   /** `variant.kind` is `query` or `mutation`. */
@@ -25,7 +23,7 @@ module.exports = {
 }
 
 function useSchemas ({ app, requireFromCheckout, variant }) {
-  if (variant.schemas === 'TypeBox') return typeBox
+  if (variant.schemas === 'TypeBox') return require('./schemas')
   const provider = requireFromCheckout('fastify-type-provider-zod')
   app.setValidatorCompiler(provider.validatorCompiler)
   app.setSerializerCompiler(provider.serializerCompiler)

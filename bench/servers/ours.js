@@ -8,7 +8,6 @@ const { TIMER_INTERVAL_MS, readTrigger } = require('./by-hand')
 const LAYER_TASKS = require('./layers/ours')
 const JOIN_TASKS = require('./ours-joins')
 const REQUEST_TASKS = require('./ours-requests')
-const { Say, Type } = require('./schemas')
 const { onRequest, querystring } = require('./set-up')
 const { buildTicketsSchema } = require('./tickets')
 const { MESSAGES_PER_TOPIC, KEPT_TOPICS, publishNumbered, subscribeEach } = require('./topics')
@@ -63,6 +62,9 @@ function createEngine (
   return { engine: redisEngine(client, { prefix: redisPrefix }) }
 }
 
+/** Loaded on demand, so that TypeBox is not on the heap of a task without schemas. */
+const typeBox = () => require('./schemas')
+
 const TASKS = {
   ...APP_TASKS,
   ...LAYER_TASKS,
@@ -78,7 +80,7 @@ const TASKS = {
   }),
 
   json: ({ asynchronous }) => ({
-    schema: { websocket: { receive: Say, send: Say } },
+    schema: { websocket: { receive: typeBox().Say, send: typeBox().Say } },
     websocketHandler: {
       handleIn: asynchronous
         ? async (message, _state, ws) => ws.push(message)
@@ -87,7 +89,7 @@ const TASKS = {
   }),
 
   largeJson () {
-    const Tickets = buildTicketsSchema(Type)
+    const Tickets = buildTicketsSchema(typeBox().Type)
     return {
       schema: { websocket: { receive: Tickets, send: Tickets } },
       websocketHandler: { handleIn: (message, _state, ws) => ws.push(message) }
@@ -141,7 +143,7 @@ const TASKS = {
   },
 
   plain: ({ app }) => ({
-    schema: { websocket: { send: Say } },
+    schema: { websocket: { send: typeBox().Say } },
     websocketHandler: buildFanOut(() => app.websock.broadcast('all', JSON.parse(sayMessage(0))))
   }),
 
@@ -151,7 +153,7 @@ const TASKS = {
       void app.websock.broadcast(all, JSON.parse(sayMessage(0)))
     })
     return {
-      schema: { websocket: { send: Say } },
+      schema: { websocket: { send: typeBox().Say } },
       websocketHandler: { init: async (_request, ws) => { await ws.follow(all) }, handleIn }
     }
   },
@@ -166,7 +168,7 @@ const TASKS = {
       }
     })
     return {
-      schema: { websocket: { send: Say } },
+      schema: { websocket: { send: typeBox().Say } },
       websocketHandler: {
         handleIn: async (_trigger, _state, ws) => { await ws.follow(all, since) }
       }
@@ -178,7 +180,7 @@ const TASKS = {
     const publish = (message) => { void app.websock.broadcast(all, message) }
     publishNumbered({ commands, role, publish, close: () => app.close() })
     return {
-      schema: { querystring: Type.Object({ since: Type.String() }), websocket: { send: Say } },
+      schema: { querystring: typeBox().Since, websocket: { send: typeBox().Say } },
       websocketHandler: {
         async init ({ query: { since } }, ws) {
           await ws.follow(all, since, { last: since === '' ? 0 : 100 })
@@ -198,7 +200,7 @@ const TASKS = {
       }
       return KEPT_TOPICS * MESSAGES_PER_TOPIC
     }
-    return { schema: { websocket: { send: Say } }, websocketHandler: {} }
+    return { schema: { websocket: { send: typeBox().Say } }, websocketHandler: {} }
   },
 
   subscribe ({ commands }) {

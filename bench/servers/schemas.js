@@ -14,5 +14,8 @@ const Order = Type.Object({
 })
 const Receipt = Type.Object({ item: Type.String(), total: Type.Integer() })
 const StreamInput = Type.Object({ count: Type.Integer(), isPaced: Type.Boolean() })
+const Since = Type.Object({ since: Type.String() })
+const Room = Type.Object({ room: Type.Integer() })
+const Go = Type.Object({ event: Type.Literal('go'), count: Type.Integer() })
 
-module.exports = { Order, Receipt, Say, StreamInput, Type }
+module.exports = { Go, Order, Receipt, Room, Say, Since, StreamInput, Type }
