@@ -10,6 +10,7 @@ import { forEachChild, type SchemaObject } from '../../schemas/json-schema/subsc
 /** The part of Ajv's API that is used here. */
 export interface Ajv {
   readonly RULES: { readonly keywords: Readonly<Record<string, boolean | undefined>> }
+  readonly formats: Readonly<Record<string, unknown>>
   addFormat (name: string, format: unknown): unknown
   addKeyword (definition: object): unknown
   getKeyword (keyword: string): unknown

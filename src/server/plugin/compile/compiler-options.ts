@@ -5,6 +5,7 @@ import { readServerOptions } from '../workarounds/servers.ts'
 /** Fastify's `ajv` option. */
 export interface AjvOptions {
   readonly customOptions?: { readonly formats?: object, readonly coerceTypes?: unknown }
+  readonly plugins?: readonly unknown[]
   readonly onCreate?: (ajv: Ajv) => void
 }
 

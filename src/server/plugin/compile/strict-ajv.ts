@@ -4,6 +4,7 @@ import type { SchemaObject } from '../../schemas/json-schema/subschemas.ts'
 import { addLimits } from './ajv-limits.ts'
 import { AppKeywords, type Ajv } from './app-keywords.ts'
 import type { AjvOptions, CompilerOptions } from './compiler-options.ts'
+import { speedUpDateTime } from './date-time-format.ts'
 import { createAjvPool, type AjvPool } from './default-compilers.ts'
 
 export type ValidatorCompiler = FastifySchemaCompiler<object>
@@ -29,7 +30,8 @@ export function getStrictCompiler (
 /** Validates as Fastify's serializer does, which knows none of the app's formats and keywords. */
 export function getMemberCompiler (options: CompilerOptions): ValidatorCompiler {
   return memberCompilers.getOrInsertComputed(options, () => createAjvPool()({}, {
-    customOptions: { coerceTypes: false, strict: false, validateSchema: false, logger: false }
+    customOptions: { coerceTypes: false, strict: false, validateSchema: false, logger: false },
+    onCreate: speedUpDateTime
   }) as unknown as ValidatorCompiler)
 }
 
@@ -69,6 +71,8 @@ function createCompiler (
   return pool(instance.getSchemas() as never, {
     ...others,
     onCreate: (ajv: Ajv) => {
+      // A plugin may have installed other formats in place of the default ones.
+      if ((options.plugins ?? []).length === 0) speedUpDateTime(ajv)
       // By now ajv-formats has replaced the app's formats of the same name.
       for (const [name, format] of Object.entries(customOptions?.formats ?? {})) {
         ajv.addFormat(name, format)
