@@ -20,7 +20,7 @@ interface Format { readonly validate: (text: string) => boolean }
  * Lets the `date-time` of ajv-formats accept a usual timestamp without taking it apart, which takes
  * a fifth of the time of echoing rows with timestamps. It still decides about all other strings.
  */
-export function speedUpDateTime (ajv: Ajv): void {
+export function speedUpDateTime (ajv: Pick<Ajv, 'formats' | 'addFormat'>): void {
   const format = ajv.formats['date-time'] as Format
   const { validate } = format
   ajv.addFormat('date-time', {
