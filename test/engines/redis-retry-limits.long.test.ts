@@ -127,13 +127,10 @@ void t.test('a cluster client reconnects', { skip }, async (t) => {
 
 type Node = Awaited<ReturnType<typeof startNode>>
 
-void t.test('ioredis with a wrong password does not replace its copies in a loop', { skip },
+void t.test('a client without a handshake is not copied in a loop behind a closing proxy', { skip },
   async (t) => {
-    const { port } = await startRedis(t)
-    const admin = new Redis({ host, port })
-    t.teardown(() => admin.disconnect())
-    await admin.config('SET', 'requirepass', 'right')
-    const client = new Redis({ host, port, lazyConnect, protocol: 2, password: 'wrong' })
+    const { port } = await startClosingProxy(t, (await startRedis(t)).port)
+    const client = new Redis({ host, port, lazyConnect, protocol: 2, disableClientInfo: true })
     const copiedAt: number[] = []
     const duplicate = client.duplicate.bind(client)
     client.duplicate = (options) => {
