@@ -20,7 +20,8 @@ const redisOptions = ({ port, map }: Route) =>
 
 const ioredisArguments = <Options>({ port, map }: Route, redisOptions: Options) =>
   [[{ host, port }] as Array<{ host: string, port: number }>,
-    { lazyConnect: true, natMap: map, redisOptions }] as const
+    // The default of 1 s can expire behind a slow proxy on a busy machine.
+    { lazyConnect: true, natMap: map, slotsRefreshTimeout: 20_000, redisOptions }] as const
 
 /** Each supported client in each protocol that it speaks. None is connected. */
 export const ROUTED_CLIENTS = {
