@@ -1,7 +1,6 @@
-'use strict'
-
-const { globalIgnores } = require('eslint/config')
-const neostandard = require('neostandard')
+import { globalIgnores } from 'eslint/config'
+import globals from 'globals'
+import neostandard from 'neostandard'
 
 /** tap's assertions that ignore whatever their pattern, the second argument, leaves out. */
 const PARTIAL_MATCH = /^((match|has|notMatch|notHas)(Strict)?|resolveMatch|throws|rejects)$/
@@ -10,11 +9,11 @@ const EMPTY = ':matches(ArrayExpression[elements.length=0], ObjectExpression[pro
 const TEST_OPTIONS =
   'CallExpression[callee.property.name="test"][arguments.length=3] > .arguments:nth-child(2)'
 
-module.exports = [
+export default [
   globalIgnores([
     'dist/**',
     'docs/.vitepress/{dist,cache}/**',
-    'example/dist/**',
+    'example/kanban/dist/**',
     '.tap/**',
     'coverage/**',
     'test/types/mistakes/**',
@@ -26,7 +25,7 @@ module.exports = [
   ...neostandard({ ts: true }),
   {
     files: ['example/pages/*.js', 'src/asyncapi/page/*.mjs'],
-    languageOptions: { globals: require('globals').browser }
+    languageOptions: { globals: globals.browser }
   },
   {
     rules: {

@@ -1,7 +1,7 @@
 'use strict'
 
 /*
- * Measures the overhead of telemetry. Run `npm run build`, then `node bench/channels.js`.
+ * Measures the overhead of telemetry. Run `node bench/channels.js`.
  *
  * It first reports the time and heap allocation per call of each part, without a listener and with
  * an empty one. It then reports the time per text echo over TCP, in bursts of 64, without listeners
@@ -14,10 +14,10 @@ const net = require('node:net')
 const { setFlagsFromString } = require('node:v8')
 const { runInNewContext } = require('node:vm')
 const Fastify = require('fastify')
-const websock = require('..')
-const { callbackChannel, channels, traceCallback } = require('../dist/server/telemetry/channels.js')
-const { CallbackMeter } = require('../dist/server/telemetry/callback-meter.js')
-const { RouteTelemetry, WatchLists } = require('../dist/server/telemetry/telemetry.js')
+const { websock } = require('../src/index.ts')
+const { callbackChannel, channels, traceCallback } = require('../src/server/telemetry/channels.ts')
+const { CallbackMeter } = require('../src/server/telemetry/callback-meter.ts')
+const { RouteTelemetry, WatchLists } = require('../src/server/telemetry/telemetry.ts')
 
 const CALLS = 2_000_000
 const ROUNDS = 5

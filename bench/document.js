@@ -2,20 +2,19 @@
 
 /*
  * Measures the CPU time of building the AsyncAPI document of the example's routes, and exits with 1
- * if it is above the limit. Run `npm run build && npm run build:example`, then
- * `node bench/document.js`.
+ * if it is above the limit. Run `npm run build`, then `node bench/document.js`.
  */
 
 const Fastify = require('fastify')
-const websock = require('..')
-const { buildDocument } = require('../dist/asyncapi/document.js')
-const { findInternals } = require('../dist/server/plugin/plugin.js')
-const { answer } = require('../example/dist/answer/answer.js')
-const { chat } = require('../example/dist/chat/chat.js')
-const { connectionTimer } = require('../example/dist/connection-timer/connection-timer.js')
-const { echo } = require('../example/dist/echo.js')
-const { gossip } = require('../example/dist/gossip/gossip.js')
-const { stream } = require('../example/dist/stream.js')
+const { websock } = require('../src/index.ts')
+const { buildDocument } = require('../src/asyncapi/document.ts')
+const { findInternals } = require('../src/server/plugin/plugin.ts')
+const { answer } = require('../example/answer/answer.ts')
+const { chat } = require('../example/chat/chat.ts')
+const { connectionTimer } = require('../example/connection-timer/connection-timer.ts')
+const { echo } = require('../example/echo.ts')
+const { gossip } = require('../example/gossip/gossip.ts')
+const { stream } = require('../example/stream.ts')
 
 const ROUNDS = 20
 /** The limit for the fastest round. */

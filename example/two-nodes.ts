@@ -25,7 +25,7 @@ async function startNode (port: number): Promise<void> {
   await app.register(chat)
   // The start page shows the timer above the chat.
   await app.register(connectionTimer)
-  await app.register(pages, { folder: join(__dirname, '..', 'pages') })
+  await app.register(pages, { folder: join(import.meta.dirname, 'pages') })
   // A node that has been ready stays healthy, also while it is busy and during a broker outage.
   let hasBeenReady = false
   app.get('/healthz', (_request, reply) => reply.code(hasBeenReady ? 200 : 503).send())
@@ -46,7 +46,7 @@ async function main (): Promise<void> {
   if (port !== undefined) return startNode(Number(port))
   const nodes = (process.env['PORTS'] ?? '3001,3002')
     .split(',')
-    .map((nodePort) => fork(__filename, [nodePort]))
+    .map((nodePort) => fork(import.meta.filename, [nodePort]))
   void firstSignal().then((signal) => {
     for (const node of nodes) node.kill(signal)
   })

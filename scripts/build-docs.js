@@ -1,12 +1,10 @@
-'use strict'
-
 // Builds the documentation site into docs/.vitepress/dist. The first run installs VitePress, and
 // later runs need no network.
-const { existsSync } = require('node:fs')
-const { join } = require('node:path')
-const { runNpm } = require('./run-npm.js')
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { runNpm } from './run-npm.ts'
 
-const folder = join(__dirname, '..', 'docs')
+const folder = join(import.meta.dirname, '..', 'docs')
 const run = (...args) => process.stdout.write(runNpm(folder, ...args))
 
 if (!existsSync(join(folder, 'node_modules/vitepress'))) run('ci')

@@ -1,5 +1,3 @@
-'use strict'
-
 // Installs the packed package into an empty folder for each version of Fastify, and runs a server
 // and a client there, as an ES module and as CommonJS. It also checks the package's declarations
 // with the newest TypeScript and @types/node.
@@ -8,17 +6,17 @@
 // `npm run test:peers -- --lowest` uses only versions that package.json and package-lock.json name,
 // so that no new release of those packages can change the result.
 // `npm run test:peers -- 5.12.10` uses that version of Fastify.
-const { execFileSync, spawnSync } = require('node:child_process')
-const { mkdtempSync, rmSync, writeFileSync } = require('node:fs')
-const { tmpdir } = require('node:os')
-const { join } = require('node:path')
-const { peerDependencies } = require('../package.json')
-const { lockedVersionOf, runNpm } = require('./run-npm.js')
+import { execFileSync, spawnSync } from 'node:child_process'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import manifest from '../package.json' with { type: 'json' }
+import { lockedVersionOf, runNpm } from './run-npm.ts'
 
-const root = join(__dirname, '..')
+const root = join(import.meta.dirname, '..')
 const isPinned = process.argv.includes('--lowest')
-const lowest = /\d+\.\d+\.\d+/.exec(peerDependencies.fastify)[0]
-const newest = /\d+\.\d+\.\d+-[\w.]+/.exec(peerDependencies.fastify)[0]
+const lowest = /\d+\.\d+\.\d+/.exec(manifest.peerDependencies.fastify)[0]
+const newest = /\d+\.\d+\.\d+-[\w.]+/.exec(manifest.peerDependencies.fastify)[0]
 const LOWEST = { fastify: lowest, typebox: lockedVersionOf('typebox') }
 const SETS = [LOWEST, ...['5', newest].map((fastify) => ({ fastify, typebox: 'latest' }))]
 
@@ -101,8 +99,12 @@ function runNode (cwd, ...args) {
 
 function report (consumer, packages, programs) {
   const installed = packages.map((name) =>
-    `${name} ${require(join(consumer, 'node_modules', name, 'package.json')).version}`)
+    `${name} ${readVersion(join(consumer, 'node_modules', name))}`)
   console.log(`ok Node ${process.version}, ${installed.join(', ')}: ${programs.join(', ')}`)
+}
+
+function readVersion (folder) {
+  return JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')).version
 }
 
 /**

@@ -1,12 +1,10 @@
-'use strict'
-
 // Runs the compatibility tests, which test/released/README.md describes: `npm run test:released`.
 // Its arguments are passed to tap.
-const { spawnSync } = require('node:child_process')
-const { readdirSync } = require('node:fs')
-const { join } = require('node:path')
+import { spawnSync } from 'node:child_process'
+import { readdirSync } from 'node:fs'
+import { join } from 'node:path'
 
-const ROOT = join(__dirname, '..')
+const ROOT = join(import.meta.dirname, '..')
 
 const files = readdirSync(join(ROOT, 'test/released'))
   .filter((name) => name.endsWith('.test.ts') && !name.endsWith('.campaign.test.ts'))

@@ -1,13 +1,11 @@
-'use strict'
-
 // Runs a suite that `npm test` leaves out: `node scripts/test-slow.js long` or `campaigns`.
 // Further arguments are passed to tap.
-const { spawnSync } = require('node:child_process')
-const { randomInt } = require('node:crypto')
-const { readdirSync, readFileSync } = require('node:fs')
-const { join } = require('node:path')
+import { spawnSync } from 'node:child_process'
+import { randomInt } from 'node:crypto'
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 
-const ROOT = join(__dirname, '..')
+const ROOT = join(import.meta.dirname, '..')
 /** Ends a file that hangs. The slowest ones take minutes on a busy machine. */
 const TIMEOUT_SECONDS = 480
 /**

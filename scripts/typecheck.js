@@ -1,12 +1,10 @@
-'use strict'
-
 // Checks the types of the source and the tests, of the examples, and of each example's web app.
 // It needs `dist`. The optional argument is the folder of another `typescript` package.
-const { spawnSync } = require('node:child_process')
-const { existsSync, readdirSync } = require('node:fs')
-const { join } = require('node:path')
+import { spawnSync } from 'node:child_process'
+import { existsSync, readdirSync } from 'node:fs'
+import { join } from 'node:path'
 
-const ROOT = join(__dirname, '..')
+const ROOT = join(import.meta.dirname, '..')
 
 const [, , typescript = join(ROOT, 'node_modules/typescript')] = process.argv
 const webApps = readdirSync(join(ROOT, 'example'))

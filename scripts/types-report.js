@@ -1,15 +1,13 @@
-'use strict'
-
 // Writes the public types of all entries to test/released/types.txt, so that every change to them
 // shows in review: `npm run types:report`. With `--check`, it fails if the report is out of date.
-const { mkdtempSync, readFileSync, rmSync, writeFileSync } = require('node:fs')
-const { tmpdir } = require('node:os')
-const { join } = require('node:path')
-const { generateDtsBundle } = require('dts-bundle-generator')
-const ts = require('typescript')
-const manifest = require('../package.json')
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { generateDtsBundle } from 'dts-bundle-generator'
+import ts from 'typescript'
+import manifest from '../package.json' with { type: 'json' }
 
-const ROOT = join(__dirname, '..')
+const ROOT = join(import.meta.dirname, '..')
 const REPORT = join(ROOT, 'test/released/types.txt')
 
 const report = withoutComments(bundleDeclarations())

@@ -2,7 +2,7 @@
 
 const { existsSync } = require('node:fs')
 const { join } = require('node:path')
-const { runNpm } = require('../../scripts/run-npm.js')
+const { runNpm } = require('../../scripts/run-npm.ts')
 
 const BENCH = join(__dirname, '..')
 

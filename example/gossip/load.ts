@@ -167,7 +167,7 @@ async function startServer (
 ): Promise<{ server: ChildProcess, url: string }> {
   const path = join(mkdtempSync(join(tmpdir(), 'gossip-load-')), 'games.json')
   writeFileSync(path, JSON.stringify(games))
-  const server = spawn(process.execPath, [join(__dirname, '..', 'server.js')], {
+  const server = spawn(process.execPath, [join(import.meta.dirname, '..', 'server.ts')], {
     env: { ...process.env, PORT: '0', GOSSIP_GAMES: path },
     stdio: ['ignore', 'pipe', 'inherit']
   })

@@ -1,5 +1,5 @@
 import t from 'tap'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Ajv } from 'ajv'
 import { runs } from '../helpers/random.ts'
 import { CAMPAIGN } from '../helpers/scale.ts'

@@ -1,11 +1,10 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
+import * as jsYaml from 'js-yaml'
 import t from 'tap'
 import { parse } from 'yaml'
 import { toYaml } from '../../src/asyncapi/yaml.ts'
 import { runs } from '../helpers/random.ts'
 import { CAMPAIGN } from '../helpers/scale.ts'
-
-const jsYaml = require('js-yaml') as { load: (text: string) => unknown }
 
 const TRICKY_STRINGS = [
   '', ' ', 'a ', ' a', 'null', 'True', 'no', '~', '1', '1e3', 'e1', '0x1', '.5', '-', '- a', '? a',

@@ -1,14 +1,12 @@
-'use strict'
-
 // Runs `wstest` against the echo server: `npm run test:autobahn [-- CASE...]`. See README.md.
-const { spawn } = require('node:child_process')
-const { once } = require('node:events')
-const { mkdirSync, readFileSync, rmSync, writeFileSync } = require('node:fs')
-const { join } = require('node:path')
-const config = require('./fuzzingclient.json')
-const { startEchoServer } = require('./server.js')
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import config from './fuzzingclient.json' with { type: 'json' }
+import { startEchoServer } from './server.js'
 
-const REPORTS = join(__dirname, '../..', config.outdir)
+const REPORTS = join(import.meta.dirname, '../..', config.outdir)
 const AGENT = config.servers[0].agent
 const ACCEPTED = ['OK', 'INFORMATIONAL']
 

@@ -1,16 +1,14 @@
-'use strict'
-
 // The echo server that the Autobahn TestSuite tests. As a program, it listens on the port of
 // fuzzingclient.json.
-const Fastify = require('fastify')
-const websock = require('fastify-websock')
-const config = require('./fuzzingclient.json')
+import Fastify from 'fastify'
+import websock from 'fastify-websock'
+import config from './fuzzingclient.json' with { type: 'json' }
 
 /** The largest message of the suite has 16 MiB. */
 const LIMIT_BYTES = 32 * 1024 * 1024
 
 /** Resolves with the app when it is listening. */
-async function startEchoServer (port) {
+export async function startEchoServer (port) {
   const app = Fastify()
   await app.register(websock, {
     // The suite's small messages must be compressed too.
@@ -25,6 +23,4 @@ async function startEchoServer (port) {
   return app
 }
 
-module.exports = { startEchoServer }
-
-if (require.main === module) void startEchoServer(Number(new URL(config.servers[0].url).port))
+if (import.meta.main) void startEchoServer(Number(new URL(config.servers[0].url).port))

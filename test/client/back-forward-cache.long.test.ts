@@ -25,7 +25,7 @@ addEventListener('pageshow', ({ persisted }) => {
 
 function buildPage (): string {
   const { outputFiles: [script] } = buildSync({
-    stdin: { contents: SCRIPT, resolveDir: resolve(__dirname, '../..') },
+    stdin: { contents: SCRIPT, resolveDir: resolve(import.meta.dirname, '../..') },
     bundle: true,
     write: false
   })

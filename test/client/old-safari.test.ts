@@ -16,7 +16,7 @@ import { until } from '../helpers/until.ts'
 
 // The page has built-ins of its own, so the server's stay complete.
 const page = createContext({ AbortController, clearTimeout, performance, setTimeout, WebSocket })
-const bundle = readFileSync(join(__dirname, '../../dist/client/index.mjs'), 'utf8')
+const bundle = readFileSync(join(import.meta.dirname, '../../dist/client/index.mjs'), 'utf8')
 runInContext('delete Object.hasOwn; delete Array.prototype.at', page)
 runInContext(transformSync(bundle, { format: 'iife', globalName: 'library' }).code, page)
 const { connect, createApi, refetchOn } = page.library as typeof Library

@@ -52,7 +52,7 @@ window.watch = () => {
 /** Opens a page with that script and the address of a server. */
 async function open (t: Teardown, url: string): Promise<{ page: Page, problems: string[] }> {
   const { outputFiles: [script] } = buildSync({
-    stdin: { contents: PAGE, resolveDir: resolve(__dirname, '../..') },
+    stdin: { contents: PAGE, resolveDir: resolve(import.meta.dirname, '../..') },
     bundle: true,
     format: 'iife',
     platform: 'browser',

@@ -16,7 +16,7 @@ function bundledWith (...imports: string[]): string[] {
   const names = ['connect', ...imports].join(', ')
   const contents = `import { ${names} } from 'fastify-websock/client'\nconsole.log(${names})`
   const { outputFiles } = buildSync({
-    stdin: { contents, resolveDir: join(__dirname, '../..') },
+    stdin: { contents, resolveDir: join(import.meta.dirname, '../..') },
     bundle: true,
     minify: true,
     write: false

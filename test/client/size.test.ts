@@ -1,25 +1,20 @@
 import { readdirSync, readFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import t from 'tap'
+import { INTERNAL_MEMBERS } from '../../rolldown.config.ts'
+import { BUNDLES, measure } from '../../scripts/size.ts'
 
-const { BUNDLES, measure } = require('../../scripts/size.js') as {
-  readonly BUNDLES: Readonly<Record<string, string>>
-  readonly measure: (contents: string) => number
-}
-const { INTERNAL_MEMBERS } = require('../../scripts/write-client.js') as {
-  readonly INTERNAL_MEMBERS: readonly string[]
-}
-
-const SOURCE = join(__dirname, '../../src')
+const SOURCE = join(import.meta.dirname, '../../src')
 
 void t.test('connect stays below 12,500 bytes gzipped', async (t) => {
-  const bytes = measure(BUNDLES['connect and send'] as string)
+  const bytes = measure(BUNDLES['connect and send'])
   t.ok(bytes < 12_500, `${bytes} bytes`)
 })
 
 void t.test('the build shortens no name that other code relies on', async (t) => {
   const folders = ['wire', 'react', 'client/calls', 'client/polling', 'client/tanstack']
-  const builtIns = dirname(require.resolve('typescript'))
+  const builtIns = fileURLToPath(new URL('.', import.meta.resolve('typescript')))
   const files = [
     ...folders.flatMap((folder) => listFiles(join(SOURCE, folder), /\.ts$/)),
     ...listFiles(join(SOURCE, 'client'), /^(client-error|internals|types)\.ts$/),
@@ -33,8 +28,8 @@ void t.test('the build shortens no name that other code relies on', async (t) =>
 })
 
 void t.test('a bundler leaves out the functions that are not imported', async (t) => {
-  const wholeBytes = measure(BUNDLES['whole client'] as string)
-  const bytes = measure(BUNDLES['connect and send'] as string)
+  const wholeBytes = measure(BUNDLES['whole client'])
+  const bytes = measure(BUNDLES['connect and send'])
   t.ok(bytes < wholeBytes - 400, `${bytes} of ${wholeBytes} bytes`)
 })
 

@@ -5,8 +5,7 @@ import t from 'tap'
 void t.test('callbacks keep their async context with --no-async-context-frame', async (t) => {
   const { status, stdout } = spawnSync(process.execPath, [
     '--no-async-context-frame',
-    `--require=${join(__dirname, '../helpers/transpile.cjs')}`,
-    join(__dirname, 'async-context.test.ts')
+    join(import.meta.dirname, 'async-context.test.ts')
   ], { encoding: 'utf8', timeout: 120_000 })
   t.equal(status, 0, 'async-context.test.ts passes', { stdout })
 })

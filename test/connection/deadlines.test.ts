@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import root, { type Test } from 'tap'
 import { connect } from '../helpers/client.ts'
 import { startManual } from '../helpers/manual-link.ts'

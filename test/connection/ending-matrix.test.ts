@@ -8,7 +8,7 @@ import { exactTest, type FrozenClock } from '../pubsub/frozen-clock.ts'
 import { CAUSES, Scene, STEP_MS, type Cause } from './ending-causes.ts'
 import { TOKEN } from './shutdown-helpers.ts'
 
-const README = join(__dirname, '../../src/server/connection/ending/README.md')
+const README = join(import.meta.dirname, '../../src/server/connection/ending/README.md')
 const QUEUE = ['first', 'second']
 const causes = Object.entries(CAUSES)
 const whileBusy = causes.filter(([, { only }]) => only !== 'idle')

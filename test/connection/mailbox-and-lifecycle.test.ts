@@ -1,7 +1,7 @@
 import t from 'tap'
 import { deepStrictEqual } from 'node:assert'
 import { setImmediate as turn } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Mailbox, type MailboxItem } from '../../src/server/connection/mailbox/mailbox.ts'
 import { EventLoop } from '../../src/server/scheduling/event-loop.ts'
 import { runPlan, World } from '../helpers/lifecycle.ts'

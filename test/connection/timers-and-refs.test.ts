@@ -245,7 +245,7 @@ void t.test('timers stop when the connection closes, and new ones never fire', a
 })
 
 void t.test('no timer keeps the process alive', async (t) => {
-  const script = join(__dirname, '../fixtures/timers-only.ts')
+  const script = join(import.meta.dirname, '../fixtures/timers-only.ts')
   const child = spawn(process.execPath, [...process.execArgv, script], {
     stdio: ['ignore', 'pipe', 'inherit'], timeout: 60_000
   })

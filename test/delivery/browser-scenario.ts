@@ -15,7 +15,10 @@ const TIMEOUT_MS = 60_000
 const TEXT = 'compressible '.repeat(200)
 
 const SCRIPT = buildSync({
-  entryPoints: [join(__dirname, 'page.ts')], bundle: true, globalName: 'page', write: false
+  entryPoints: [join(import.meta.dirname, 'page.ts')],
+  bundle: true,
+  globalName: 'page',
+  write: false
 }).outputFiles[0]!.text
 
 const createJobs = (first: number, last: number): Job[] =>

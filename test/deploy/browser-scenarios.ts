@@ -38,7 +38,10 @@ const TIMEOUT_MS = 60_000
 
 const HTML = 'text/html; charset=utf-8'
 const SCRIPT = buildSync({
-  entryPoints: [join(__dirname, 'page.ts')], bundle: true, globalName: 'page', write: false
+  entryPoints: [join(import.meta.dirname, 'page.ts')],
+  bundle: true,
+  globalName: 'page',
+  write: false
 }).outputFiles[0]!.text
 
 /** Replaces the node twice while a busy page sends messages and calls. */

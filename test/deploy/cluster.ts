@@ -8,7 +8,6 @@ import { startNginx } from '../polling/nginx.ts'
 import { startNetwork } from './network.ts'
 import type { Numbered } from './traffic.ts'
 
-const LOADER = `--require=${join(__dirname, '../helpers/transpile.cjs')}`
 /** What the manual's configuration has for WebSockets and deploys. */
 export const NGINX_DIRECTIVES = `
   proxy_next_upstream error timeout http_503;
@@ -51,7 +50,7 @@ export async function startCluster (t: Teardown, options: ClusterOptions): Promi
   const files = { messagesFile: join(folder, 'messages'), logFile: join(folder, 'log') }
   function startNode (port: number): Promise<ServerProcess> {
     const settings: NodeSettings = { ...options, ...files, port }
-    return startServerProcess(t, 'restart-node.ts', [LOADER], {
+    return startServerProcess(t, 'restart-node.ts', [], {
       SETTINGS: JSON.stringify(settings)
     })
   }

@@ -9,9 +9,7 @@ import type { Fault } from '../fixtures/production-routes.ts'
 import { killAtExit, ServerProcess } from '../helpers/server-process.ts'
 import type { LogLine, Teardown } from '../helpers/server.ts'
 
-const FIXTURES = join(__dirname, '../fixtures')
-/** The fixtures load the built package with `require`. */
-const REQUIRE = "const require = process.getBuiltinModule('module').createRequire(import.meta.url)"
+const FIXTURES = join(import.meta.dirname, '../fixtures')
 const SLEEP_IMPORT = "import { setTimeout as sleep } from 'node:timers/promises'"
 /** This import hides the global of the same name. */
 const FAKE_CLOCK = `
@@ -49,7 +47,6 @@ export function copyServer (t: Teardown, clock: 'fake' | 'real'): string {
     packages: 'external',
     platform: 'node',
     format: 'esm',
-    banner: { js: REQUIRE },
     outfile
   })
   return outfile

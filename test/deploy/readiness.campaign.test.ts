@@ -93,7 +93,7 @@ void t.test('a node of two-nodes.ts is healthy once it has been ready', {
   ...OPTIONS
 }, async (t) => {
   const redis = await createRedis(t)
-  const node = await startProgram(t, ['node', 'two-nodes.js', '0'], join(ROOT, 'example/dist'), {
+  const node = await startProgram(t, ['node', 'two-nodes.ts', '0'], join(ROOT, 'example'), {
     REDIS_URL: `redis://127.0.0.1:${redis.port}`
   })
   const url = node.http('/healthz')

@@ -11,8 +11,8 @@ import { connect } from '../helpers/client.ts'
 import { until } from '../helpers/until.ts'
 import { startSessionServer, TRAEFIK_CONFIG } from './sessions.ts'
 
-const certFile = join(__dirname, '../fixtures/localhost-cert.pem')
-const keyFile = join(__dirname, '../fixtures/localhost-key.pem')
+const certFile = join(import.meta.dirname, '../fixtures/localhost-cert.pem')
+const keyFile = join(import.meta.dirname, '../fixtures/localhost-key.pem')
 const ca = readFileSync(certFile)
 
 const TRAEFIK: Program = {

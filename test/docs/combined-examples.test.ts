@@ -5,6 +5,7 @@ import t from 'tap'
 import { z } from 'zod'
 import { createCaller } from '../../src/index.ts'
 import { apiOf, findCodeBlock, joinRoom, loadPlugin, openClient } from '../example/helpers.ts'
+import { loadBuilt } from '../helpers/built.ts'
 import { connect } from '../helpers/client.ts'
 import { buildApp, listen, startServer, type App, type Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
@@ -13,7 +14,7 @@ import { procedure } from './procedure-blocks.ts'
 import { loadModule } from './published-code.ts'
 import { runBlock, runCode } from './run-block.ts'
 
-const { asyncapi } = require('fastify-websock/asyncapi')
+const { asyncapi } = loadBuilt('fastify-websock/asyncapi')
 
 const AUTH_OPTIONS = { secret: 'secret', checkPassword: async () => true }
 const LOGIN = { method: 'POST', body: { name: 'ann', password: 'right' } } as const
@@ -118,7 +119,7 @@ void t.test('a REST retry stores its order once', async (t) => {
 /** Starts a server with the built package, which the recipes import. */
 async function startWithRecipes (t: Teardown, addRoutes: (app: App) => unknown) {
   const { app } = buildApp(t)
-  await app.register(require('fastify-websock'))
+  await app.register(loadBuilt('fastify-websock'))
   await addRoutes(app)
   return listen(app)
 }

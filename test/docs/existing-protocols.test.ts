@@ -1,14 +1,18 @@
 import { readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { compileFunction } from 'node:vm'
 import { transformSync } from 'esbuild'
 import type { FastifyPluginAsync } from 'fastify'
 import t, { type Test } from 'tap'
 import { findCodeBlock } from '../example/helpers.ts'
+import { loadBuilt } from '../helpers/built.ts'
 import { connect, type Client } from '../helpers/client.ts'
 import { buildApp, listen, type App } from '../helpers/server.ts'
 import { readPage } from './pages.ts'
 import { startPublishedRoute } from './published-route.ts'
+
+const require = createRequire(import.meta.url)
 
 type Open = (...protocols: string[]) => Promise<Client>
 
@@ -60,7 +64,7 @@ const USES: Readonly<Record<string, (t: Test, open: Open) => Promise<void>>> = {
 
 const [serverSide] = readPage('docs/guides/existing-protocols.md').split('## Correlating responses')
 const page = serverSide + readPage('example/recipes/adapters.md')
-const fragment = readFileSync(join(__dirname, 'fragments/route.txt'), 'utf8')
+const fragment = readFileSync(join(import.meta.dirname, 'fragments/route.txt'), 'utf8')
 const sections = [...page.matchAll(/^## (.+)$[^]*?^```ts route\n([^]*?)^```$/gm)]
 
 void t.test('each heading has a route', async (t) => {
@@ -74,7 +78,7 @@ for (const [, heading = '', text = ''] of sections) {
     const module = { exports: {} as { addRoute: (app: App) => void } }
     compileFunction(code, ['require', 'module'])(require, module)
     const { app, logs } = buildApp(t)
-    await app.register(require('fastify-websock') as FastifyPluginAsync)
+    await app.register(loadBuilt('fastify-websock') as FastifyPluginAsync)
     module.exports.addRoute(app)
     const server = await listen(app)
     await USES[heading]?.(t, (...protocols) => connect(t, server.url('/'), { protocols }))

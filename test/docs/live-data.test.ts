@@ -1,4 +1,5 @@
 // Runs the examples of "Keeping queries current", and the session of the React guide.
+import { createRequire } from 'node:module'
 import { compileFunction } from 'node:vm'
 import { transformSync } from 'esbuild'
 import * as zodProvider from 'fastify-type-provider-zod'
@@ -12,6 +13,7 @@ import { gate } from '../helpers/until.ts'
 import { loadReact, renderHook, serve, type Libraries } from '../react/helpers.ts'
 import { namedBlocksOf, readPage } from './pages.ts'
 
+const require = createRequire(import.meta.url)
 const { connect, createApi, queryOf } = websockClient
 const pages = ['guides/refetching', 'guides/react', 'reference/react-api']
   .map((page) => readPage(`docs/${page}.md`)).join('')

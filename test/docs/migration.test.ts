@@ -1,5 +1,6 @@
 // Runs the code and the statements of "From @fastify/websocket" on the migration page.
 import { once } from 'node:events'
+import { createRequire } from 'node:module'
 import { compileFunction } from 'node:vm'
 import cors from '@fastify/cors'
 import fastifyWebsocket from '@fastify/websocket'
@@ -12,6 +13,7 @@ import { findCodeBlock } from '../example/helpers.ts'
 import { connect, refused } from '../helpers/client.ts'
 import { buildApp, listen, type App } from '../helpers/server.ts'
 
+const require = createRequire(import.meta.url)
 const PAGE = 'docs/getting-started/migration.md'
 const FRONTEND = 'https://app.example.com'
 const MIB = 1024 * 1024

@@ -1,8 +1,9 @@
 import { Type } from 'typebox'
 import { z } from 'zod'
+import { loadBuilt } from '../helpers/built.ts'
 
 // The login recipe imports the built package, so the rest of its app must too.
-const { createProcedure, topic, typed } = require('fastify-websock')
+const { createProcedure, topic, typed } = loadBuilt('fastify-websock')
 
 export type Library = 'typebox' | 'zod'
 

@@ -1,6 +1,7 @@
 import Fastify, { type FastifyRequest } from 'fastify'
 import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
 import { createClient } from 'redis'
+import { loadBuilt } from '../helpers/built.ts'
 import {
   listen, type App, type LogLine, type Teardown, type TestServer
 } from '../helpers/server.ts'
@@ -10,8 +11,8 @@ import { readPage } from './pages.ts'
 import { inboxOf, loadModule, readChecklist, readRoute } from './published-code.ts'
 
 // The login recipe imports the built package, so the rest of its app must too.
-const { createProcedure, typed } = require('fastify-websock')
-const { redisEngine } = require('fastify-websock/redis')
+const { createProcedure, typed } = loadBuilt('fastify-websock')
+const { redisEngine } = loadBuilt('fastify-websock/redis')
 
 /** What the nodes of the app share. */
 export interface Deployment {
@@ -37,7 +38,7 @@ export async function startNode (t: Teardown, deployment: Deployment): Promise<T
     app.setSerializerCompiler(serializerCompiler)
   }
   const engine = redisEngine(createClient({ url: `redis://127.0.0.1:${redisPort}` }))
-  await app.register(require('fastify-websock'), { ...await readChecklist(), engine })
+  await app.register(loadBuilt('fastify-websock'), { ...await readChecklist(), engine })
 
   // Not registered as a plugin, because the authenticated routes must be in its context.
   const { auth } = loadModule(readPage('example/recipes/auth.ts'))

@@ -3,6 +3,7 @@ import { transformSync } from 'esbuild'
 import type { FastifyPluginAsync } from 'fastify'
 import type { WebsockOptions } from '../../src/index.ts'
 import type { Listen } from '../example/sockets.ts'
+import { loadBuilt } from '../helpers/built.ts'
 import { buildApp, type Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 
@@ -13,7 +14,7 @@ export async function startPublishedRoute (
   const { code } = transformSync(`const route = {${block}}`, { loader: 'ts' })
   const buildRoute = compileFunction(`${code}return route`, Object.keys(scope))
   const { app, logs } = buildApp(t)
-  await app.register(require('fastify-websock') as FastifyPluginAsync<WebsockOptions>, options)
+  await app.register(loadBuilt('fastify-websock') as FastifyPluginAsync<WebsockOptions>, options)
   app.get('/', buildRoute(...Object.values(scope)))
   const { url } = await listen(app)
   const untilAllClosed = (): Promise<void> => until(() => {

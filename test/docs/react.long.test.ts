@@ -1,10 +1,13 @@
 // Runs the server and the pages of the React guide and its recipes. The pages run in Chromium.
 import { writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { basename, join } from 'node:path'
 import { build, type BuildOptions, type Plugin } from 'esbuild'
 import Fastify from 'fastify'
 import type { Page } from 'playwright-core'
+import { compile as compileSvelte } from 'svelte/compiler'
 import t, { type Test } from 'tap'
+import { compileScript, parse } from 'vue/compiler-sfc'
 import { createProcedure, typed } from '../../src/index.ts'
 import { openPage, skipWithout } from '../helpers/browser.ts'
 import { startProgram } from '../helpers/example.ts'
@@ -13,6 +16,7 @@ import { listen, startServer } from '../helpers/server.ts'
 import { gate, untilAnswered } from '../helpers/until.ts'
 import { namedBlocksOf, readPage } from './pages.ts'
 
+const require = createRequire(import.meta.url)
 const skip = skipWithout('chromium')
 const pages = [
   'docs/guides/react.md',
@@ -103,13 +107,12 @@ function compileComponents (isServer: boolean): Plugin {
     name: 'components',
     setup (bundler) {
       bundler.onLoad({ filter: /\.svelte$/ }, ({ path }) => {
-        const options = { generate: isServer ? 'server' : 'client' }
-        const { js } = require('svelte/compiler').compile(blocks.get(basename(path)), options)
+        const options = { generate: isServer ? 'server' : 'client' } as const
+        const { js } = compileSvelte(blocks.get(basename(path))!, options)
         return { contents: js.code }
       })
       bundler.onLoad({ filter: /\.vue$/ }, ({ path }) => {
-        const { compileScript, parse } = require('vue/compiler-sfc')
-        const { descriptor } = parse(blocks.get(basename(path)))
+        const { descriptor } = parse(blocks.get(basename(path))!)
         const options = { id: 'notes', inlineTemplate: true, templateOptions: { ssr: isServer } }
         return { contents: compileScript(descriptor, options).content }
       })

@@ -2,6 +2,7 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { parse } from 'yaml'
+import { PAGES, fillIn, readOptions } from '../../scripts/write-options.ts'
 import { METRICS, POLLING_METRICS, PROCEDURE_METRICS } from '../../src/metrics/descriptions.ts'
 import * as errors from '../../src/server/errors.ts'
 import type { Rule } from '../../src/server/options/check.ts'
@@ -12,14 +13,6 @@ import { channels } from '../../src/server/telemetry/channels.ts'
 import { CONNECTION_LOG_FIELDS } from '../../src/server/options/log-fields.ts'
 import { closeCodes } from '../../src/wire/close-codes.ts'
 import { PACKED_PAGES, readPage, ROOT, tableUnder } from './pages.ts'
-
-interface Described { readonly name: string, readonly byDefault: string, readonly effect: string }
-
-const { PAGES, fillIn, readOptions } = require('../../scripts/write-options.js') as {
-  PAGES: string[]
-  fillIn: (page: string) => string
-  readOptions: (file: string, name: string) => Described[]
-}
 
 void t.test('the error reference lists exactly the error codes and statuses', async (t) => {
   const documented = [...readPage('docs/reference/errors.md')

@@ -1,9 +1,12 @@
+import { createRequire } from 'node:module'
 import { compileFunction } from 'node:vm'
 import { transformSync } from 'esbuild'
 import { Type } from 'typebox'
 import * as library from '../../src/index.ts'
 import { findCodeBlock } from '../example/helpers.ts'
 import { startServer, type Teardown, type TestServer } from '../helpers/server.ts'
+
+const require = createRequire(import.meta.url)
 
 /** A `Date` for a block's scope that follows the frozen clock, which does not replace `Date`. */
 export const FROZEN_DATE = { now: () => performance.now() }

@@ -1,4 +1,5 @@
 // Runs the clients of the framework recipes against the cookie route of "Authentication".
+import { createRequire } from 'node:module'
 import type { Socket } from 'node:net'
 import { compileFunction } from 'node:vm'
 import fastifyCookie from '@fastify/cookie'
@@ -13,6 +14,7 @@ import { startServer } from '../helpers/server.ts'
 import { gate } from '../helpers/until.ts'
 import { runBlock } from './run-block.ts'
 
+const require = createRequire(import.meta.url)
 const skip = skipWithout('chromium')
 const GUIDE = 'docs/guides/react.md'
 const REACT = 'example/recipes/react-app.md'

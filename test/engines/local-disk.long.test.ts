@@ -84,7 +84,7 @@ if (DISK !== undefined) {
   const skip = skipWithoutLocal || (!canMount && 'this system has no unprivileged `unshare`')
   void t.test('history on a full disk', { skip }, async (t) => {
     const { status, stdout, stderr } =
-      runOnSmallDisk(t, process.execPath, ...process.execArgv, __filename)
+      runOnSmallDisk(t, process.execPath, ...process.execArgv, import.meta.filename)
     t.equal(status, 0, 'the tests on the small disk pass', { stdout, stderr })
   })
 }

@@ -7,6 +7,7 @@ import t, { type Test } from 'tap'
 import { localEngine } from '../../src/engines/local-engine.ts'
 import { EngineNode } from '../../src/testing/engines/node.ts'
 import { createFolder } from '../helpers/brokers.ts'
+import { captureBuiltin } from '../helpers/builtins.ts'
 import { startEngine } from '../helpers/engines.ts'
 import { startServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
@@ -21,7 +22,7 @@ const test: typeof testWithClock = skip === false
 async function startPair (t: Test) {
   const folder = createFolder(t)
   const publisher = await startEngine(t, localEngine(folder))
-  const connects = t.capture(net, 'connect', net.connect)
+  const connects = captureBuiltin(t, net, 'connect', net.connect)
   const subscriber = await startEngine(t, localEngine(folder))
   await subscriber.subscribe('news')
   const [{ returned: socket }] = connects() as unknown as [{ returned: Socket }]

@@ -7,6 +7,7 @@ import t, { type Test } from 'tap'
 import { localEngine } from '../../src/engines/local-engine.ts'
 import { EngineNode } from '../../src/testing/engines/node.ts'
 import { createFolder } from '../helpers/brokers.ts'
+import { assignBuiltin } from '../helpers/builtins.ts'
 import { skipWithoutLocal as skip } from './local-nodes.ts'
 
 /** No real user has this id, so the folder of named engines belongs to this test alone. */
@@ -36,8 +37,8 @@ function simulateOwners (t: Test, owners: Readonly<Record<string, number>> = {})
       const target = stats.isSymbolicLink() || !isLink(path) ? path : fs.readlinkSync(path)
       return Object.assign(stats, { uid: owners[target] ?? APP_UID })
     }
-    Object.assign(fs, { [name]: simulated })
-    t.teardown(() => { Object.assign(fs, { [name]: original }) })
+    assignBuiltin(fs, { [name]: simulated })
+    t.teardown(() => { assignBuiltin(fs, { [name]: original }) })
   }
   t.teardown(() => rmSync(NAMED_PARENT, { recursive: true, force: true }))
 }

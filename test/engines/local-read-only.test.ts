@@ -6,6 +6,7 @@ import { mock } from 'node:test'
 import t, { type Test } from 'tap'
 import { localEngine } from '../../src/engines/local-engine.ts'
 import { createFolder } from '../helpers/brokers.ts'
+import { assignBuiltin } from '../helpers/builtins.ts'
 import { ready, startNode, startTwo } from '../helpers/cluster.ts'
 import { until } from '../helpers/until.ts'
 import { skipWithoutLocal as skip } from './local-nodes.ts'
@@ -64,13 +65,14 @@ async function createDeadSocket (path: string): Promise<void> {
 /** Replaces `rmSync`, because permissions do not stop root. Returns a function to restore it. */
 function rejectDeletions (t: Test, folder: string): () => void {
   const { rmSync } = fs
-  fs.rmSync = (path, options) => {
+  const rejectOrDelete: typeof rmSync = (path, options) => {
     if (String(path).startsWith(`${folder}/`) && fs.existsSync(path)) {
       throw Object.assign(new Error(`EROFS: read-only file system, ${path}`), { code: 'EROFS' })
     }
     rmSync(path, options)
   }
-  const restore = (): void => { fs.rmSync = rmSync }
+  assignBuiltin(fs, { rmSync: rejectOrDelete })
+  const restore = (): void => assignBuiltin(fs, { rmSync })
   t.teardown(restore)
   return restore
 }

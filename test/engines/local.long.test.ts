@@ -61,7 +61,7 @@ void t.test('a socket of another protocol does not stop the engine', { skip }, a
 })
 
 void t.test('the engine is down while no file descriptor is free', { skip }, async (t) => {
-  const node = [process.execPath, pathOf(__dirname, '../fixtures/no-descriptors.js')]
+  const node = [process.execPath, pathOf(import.meta.dirname, '../fixtures/no-descriptors.js')]
   const args = ['-c', 'ulimit -n 200 && exec "$@"', 'sh', ...node, createFolder(t)]
   const env = { ...process.env, FORCE_COLOR: '0' }
   const { stdout } = await promisify(execFile)('sh', args, { env, timeout: 30_000 })

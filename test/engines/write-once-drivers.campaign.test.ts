@@ -1,6 +1,7 @@
 // Installs the drivers in an empty project, and runs `writeOnce` with the options of the recipe.
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { buildSync } from 'esbuild'
 import t, { type Test } from 'tap'
@@ -13,6 +14,7 @@ import { pack } from '../helpers/pack.ts'
 import { createDatabase, startPgBouncer, startPostgres } from '../helpers/postgres.ts'
 import { checkDriver } from './write-once.ts'
 
+const require = createRequire(import.meta.url)
 const PAGE = `${RECIPES}/orms.md`
 const PACKAGES = [
   'drizzle-orm@0.45.4', 'postgres@4.4.0', '@prisma/orm-postgres@8.0.1',
@@ -65,7 +67,7 @@ async function createProject (t: Test): Promise<string> {
   const options = ['--prefix', project, '--no-audit', '--no-fund', '--loglevel=error']
   runNpm(project, 'install', ...options, '--ignore-scripts', tarball, ...PACKAGES)
   runNpm(project, 'pkg', 'set', 'type=module')
-  cpSync(join(__dirname, 'write-once-drivers'), project, { recursive: true })
+  cpSync(join(import.meta.dirname, 'write-once-drivers'), project, { recursive: true })
   cpSync(join(project, 'pool.txt'), join(project, 'pool.ts'))
   writeFileSync(join(project, 'transact.ts'), findCodeBlock(PAGE, 'function transact'))
 

@@ -15,7 +15,7 @@ type Model = (prompt: string, signal: AbortSignal, confirm: Confirm) => AsyncIte
 const MAX_WORDS_AHEAD = 50
 
 function start (t: Teardown, model: Model): Promise<TestServer> {
-  const folder = join(__dirname, '../../example/pages')
+  const folder = join(import.meta.dirname, '../../example/pages')
   return startPlugin(t, 'answer/answer', {
     options: { model },
     prepare: (app) => app.register(loadPlugin('pages'), { folder })

@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import { mock } from 'node:test'
 import t from 'tap'
+import { loadExample } from '../helpers/built.ts'
 import { connect, type Client } from '../helpers/client.ts'
 import type { Teardown, TestServer } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
@@ -188,7 +189,7 @@ void t.test('approval: a shutdown abandons the question without running the tool
 })
 
 void t.test('approval: no decision within 30 minutes is a denial', async (t) => {
-  const { ask } = require('../../example/dist/answer/ask.js')
+  const { ask } = loadExample('answer/ask')
   const { app } = await createCluster(t, askFirst).startNode()
   const sent: object[] = []
   const send = async (message: object) => sent.push(message)

@@ -2,6 +2,7 @@
 // in .ts, because MikroORM is installed only in that project.
 import { spawnSync } from 'node:child_process'
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { namedBlocksOf, RECIPES } from '../docs/pages.ts'
@@ -13,6 +14,7 @@ import { pack } from '../helpers/pack.ts'
 import { startPostgres } from '../helpers/postgres.ts'
 import { apiOf, errorOf, openClient, sendJson } from './helpers.ts'
 
+const require = createRequire(import.meta.url)
 const MIKRO_ORM_VERSIONS = ['6.6.17', '7.2.16']
 
 // Each test installs from the npm registry.
@@ -52,7 +54,7 @@ for (const version of MIKRO_ORM_VERSIONS) {
     })
 
     await t.test('with the usual hook, an update is lost and a revoked role works', async (t) => {
-      copyFileSync(join(__dirname, 'call-scope/usual-orm.txt'), join(project, 'orm.ts'))
+      copyFileSync(join(import.meta.dirname, 'call-scope/usual-orm.txt'), join(project, 'orm.ts'))
       const { api, readBalance } = await connectThenChangeAccount(t, project)
       await api.deposit()
       t.equal(await readBalance(), 101)
@@ -80,7 +82,7 @@ async function createProject (t: Test, version: string): Promise<string> {
     writeFileSync(join(project, name), text)
   }
   for (const name of ['server', 'mikro-orm.config']) {
-    copyFileSync(join(__dirname, `call-scope/${name}.txt`), join(project, `${name}.ts`))
+    copyFileSync(join(import.meta.dirname, `call-scope/${name}.txt`), join(project, `${name}.ts`))
   }
   return project
 }

@@ -3,6 +3,7 @@ import t, { type Test } from 'tap'
 import { natsEngine } from '../../src/engines/nats-engine.ts'
 import { startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
+import { loadExample } from '../helpers/built.ts'
 import { startBusyNode, type BusyNode } from '../helpers/busy-node.ts'
 import { connect, type Client } from '../helpers/client.ts'
 import { natsHarness, openNats } from '../helpers/engines.ts'
@@ -102,7 +103,7 @@ void t.test('on NATS, messages with the same ref reach different rooms', { ...NA
 })
 
 void t.test('a retry that overlaps a failing attempt is not acknowledged', async (t) => {
-  const { broadcastAndConfirm } = require('../../example/dist/chat/broker.js')
+  const { broadcastAndConfirm } = loadExample('chat/broker')
   const outage = gate()
   const websock = { engineReady: async () => true, ready: () => false, lostPublications: 0 }
   const first = broadcastAndConfirm(websock, 'lobby', ['ann', 'overlap'], async () => {

@@ -120,7 +120,8 @@ void t.test('the chat rejects nicks and messages that do not match its schemas',
 })
 
 const openNodes = (start: (t: Test) => Promise<NodeJS.ProcessEnv>) => async (t: Test) => {
-  const child = spawn(process.execPath, [join(__dirname, '../../example/dist/two-nodes.js')], {
+  const program = join(import.meta.dirname, '../../example/two-nodes.ts')
+  const child = spawn(process.execPath, [program], {
     env: { PATH: process.env['PATH'], PORTS: '0,0', ...await start(t) },
     stdio: ['ignore', 'pipe', 'inherit']
   })

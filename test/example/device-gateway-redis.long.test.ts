@@ -5,11 +5,12 @@ import t, { type Test } from 'tap'
 import { WebSocket } from 'ws'
 import { startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
+import { loadBuilt } from '../helpers/built.ts'
 import type { Client } from '../helpers/client.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 import { answer, range, reading, startGateway, Store, type Gateway } from './device-gateway.ts'
 
-const { redisEngine } = require('fastify-websock/redis')
+const { redisEngine } = loadBuilt('fastify-websock/redis')
 
 const skip = skipWithout('redis-server')
 const REPLACED = { code: 1008, reason: 'replaced' }

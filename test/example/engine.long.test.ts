@@ -6,14 +6,15 @@ import t, { type Test } from 'tap'
 import type { Engine } from '../../src/index.ts'
 import { createFolder, startNats } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
+import { loadExample } from '../helpers/built.ts'
 import { startEngine } from '../helpers/engines.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { buildApp, type App } from '../helpers/server.ts'
 import { errorOf } from './helpers.ts'
 
-const SERVER = join(__dirname, '../../example/dist/server.js')
+const SERVER = join(import.meta.dirname, '../../example/server.ts')
 
-const { openEngine } = require('../../example/dist/engine.js') as {
+const { openEngine } = loadExample('engine') as {
   openEngine: (app: App, variables: NodeJS.ProcessEnv) => Promise<Engine>
 }
 

@@ -1,10 +1,11 @@
 import tap, { type Test } from 'tap'
+import { loadExample } from '../helpers/built.ts'
 import { connect, type Client } from '../helpers/client.ts'
 import { until } from '../helpers/until.ts'
 import { test } from '../pubsub/frozen-clock.ts'
 import { startPlugin } from './helpers.ts'
 
-const { Game } = require('../../example/dist/recipes/game.js')
+const { Game } = loadExample('recipes/game')
 
 /** Creates a game to which nobody has connected yet. */
 async function create (t: Test) {

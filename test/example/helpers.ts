@@ -8,6 +8,7 @@ import {
 import type { WebsockOptions } from '../../src/index.ts'
 import type { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { readPage, ROOT } from '../docs/pages.ts'
+import { loadBuilt, loadExample } from '../helpers/built.ts'
 import {
   buildApp, listen, type App, type Teardown, type TestServer
 } from '../helpers/server.ts'
@@ -23,7 +24,7 @@ export interface PluginSetup {
 
 /**
  * Serves the plugin of a file in example/, such as `recipes/away`, whose export is named after the
- * file. It loads the compiled example, because that imports the built package and not src/.
+ * file. The app has the built package, which the example imports.
  */
 export async function startPlugin (
   t: Teardown, file: string, setup: PluginSetup = {}
@@ -40,19 +41,19 @@ export async function buildPluginApp (
 ): Promise<Pick<TestServer, 'app' | 'logs'>> {
   const { app, logs } = buildApp(t)
   await prepare?.(app)
-  await app.register(require('fastify-websock') as FastifyPluginAsync<WebsockOptions>, websock)
+  await app.register(loadBuilt('fastify-websock') as FastifyPluginAsync<WebsockOptions>, websock)
   await app.register(loadPlugin(file), options)
   return { app, logs }
 }
 
 export function loadPlugin (file: string): FastifyPluginAsync<Record<string, any>> {
   const name = file.replace(/.*\//, '').replace(/-(.)/g, (_, first: string) => first.toUpperCase())
-  return require(joinPath(ROOT, 'example/dist', file))[name]
+  return loadExample(file)[name]
 }
 
 /** Creates an in-memory broker, with message history unless `log` is false. */
 export function createNetwork (log = true): MemoryNetwork {
-  const engines = require('fastify-websock/testing/engines') as {
+  const engines = loadBuilt('fastify-websock/testing/engines') as {
     MemoryNetwork: typeof MemoryNetwork
   }
   return new engines.MemoryNetwork({ log })

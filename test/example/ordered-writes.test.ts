@@ -2,13 +2,14 @@ import t, { type Test } from 'tap'
 import { WebSocket } from 'ws'
 import type * as ClientEntry from '../../src/client/index.ts'
 import { createProcedure, typed } from '../../src/index.ts'
+import { loadBuilt, loadExample } from '../helpers/built.ts'
 import { startServer } from '../helpers/server.ts'
 import { gate } from '../helpers/until.ts'
 import { errorOf } from './helpers.ts'
 
 // The recipe recognizes the errors of the built client.
-const { connect, createApi } = require('fastify-websock/client') as typeof ClientEntry
-const { createWriteQueue } = require('../../example/dist/recipes/ordered-writes.js')
+const { connect, createApi } = loadBuilt('fastify-websock/client') as typeof ClientEntry
+const { createWriteQueue } = loadExample('recipes/ordered-writes')
 
 const MAX_ATTEMPTS = 4
 

@@ -3,14 +3,15 @@ import { types, type Pool } from 'pg'
 import t, { type Test } from 'tap'
 import type * as Library from '../../src/index.ts'
 import { skipWithout } from '../helpers/browser.ts'
+import { loadBuilt, loadExample } from '../helpers/built.ts'
 import { connect } from '../helpers/client.ts'
 import { createDatabase, startPostgres } from '../helpers/postgres.ts'
 import { buildApp, listen } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 
 // The recipe imports the built package, so this test does too.
-const websock = require('../..') as typeof Library.default & typeof Library
-const { ordersOf, outboxRelay } = require('../../example/dist/recipes/outbox.js') as {
+const websock = loadBuilt('fastify-websock') as typeof Library.default & typeof Library
+const { ordersOf, outboxRelay } = loadExample('recipes/outbox') as {
   ordersOf: (customerId: number) => Library.KeptTopic<object>
   outboxRelay: FastifyPluginAsync<{ db: Pool }>
 }

@@ -6,6 +6,7 @@ import type * as RedisEntry from '../../src/engines/redis-engine.ts'
 import type * as Library from '../../src/index.ts'
 import { startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
+import { loadBuilt, loadExample } from '../helpers/built.ts'
 import { connect, type Client } from '../helpers/client.ts'
 import { createDatabase, startPostgres } from '../helpers/postgres.ts'
 import { startProxy } from '../helpers/proxy.ts'
@@ -13,9 +14,9 @@ import { buildApp, listen } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 
 // The recipe imports the built package, so this test does too.
-const websock = require('../..') as typeof Library.default & typeof Library
-const { redisEngine } = require('../../dist/engines/redis-engine.js') as typeof RedisEntry
-const { ordersOf, outboxRelay } = require('../../example/dist/recipes/outbox.js') as {
+const websock = loadBuilt('fastify-websock') as typeof Library.default & typeof Library
+const { redisEngine } = loadBuilt('fastify-websock/redis') as typeof RedisEntry
+const { ordersOf, outboxRelay } = loadExample('recipes/outbox') as {
   ordersOf: (customerId: number) => Library.KeptTopic<object>
   outboxRelay: FastifyPluginAsync<{ db: Pool }>
 }

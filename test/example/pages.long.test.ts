@@ -1,5 +1,6 @@
 import t, { type Test } from 'tap'
 import type { FrameLocator, Page } from 'playwright-core'
+import manifest from '../../package.json' with { type: 'json' }
 import { startRedis } from '../helpers/brokers.ts'
 import { openPage, skipWithout } from '../helpers/browser.ts'
 import { connect } from '../helpers/client.ts'
@@ -73,7 +74,7 @@ void t.test('the start page replays what Bob missed while he was offline', { ski
   await bob.locator('#waiting:empty').waitFor({ state: 'attached' })
   t.strictSame(await texts('#messages'), ['Bob, are you there?', 'I was in a tunnel.'])
   t.strictSame(problems, [])
-  const { version } = require('../../package.json') as { version: string }
+  const { version } = manifest
   await page.waitForSelector(`text="fastify-websock ${version}"`)
   for (const href of ['/docs', '/metrics', '/answer', '/chat', '/connection-timer', '/gossip']) {
     t.equal((await fetch((await example()).http(href))).status, 200)

@@ -6,17 +6,18 @@ import { typed, type KeptTopic } from '../../src/index.ts'
 import { readPage } from '../docs/pages.ts'
 import { runBlock } from '../docs/run-block.ts'
 import { skipWithout } from '../helpers/browser.ts'
+import { loadBuilt, loadExample } from '../helpers/built.ts'
 import { connect } from '../helpers/client.ts'
 import { startPostgresRooms } from '../helpers/postgres-rooms.ts'
 import { createDatabase, createPool, startPostgres } from '../helpers/postgres.ts'
 
 type SetStatus<Database> = (db: Database, id: number, status: string) => Promise<void>
 
-const withPg = require('../../example/dist/recipes/postgres-orders.js') as {
+const withPg = loadExample('recipes/postgres-orders') as {
   orders: KeptTopic<object>, setStatus: SetStatus<Pool>
 }
-const { encodeBroadcast } = require('fastify-websock/postgres')
-const withKysely = require('../../example/dist/recipes/postgres-kysely.js') as {
+const { encodeBroadcast } = loadBuilt('fastify-websock/postgres')
+const withKysely = loadExample('recipes/postgres-kysely') as {
   setStatus: SetStatus<Kysely<unknown>>
 }
 

@@ -4,6 +4,7 @@ import t, { type Test } from 'tap'
 import { readPage } from '../docs/pages.ts'
 import { runCode } from '../docs/run-block.ts'
 import { skipWithout } from '../helpers/browser.ts'
+import { loadBuilt, loadExample } from '../helpers/built.ts'
 import { createDatabase, createPool, startPostgres } from '../helpers/postgres.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { FrozenClock } from '../pubsub/frozen-clock.ts'
@@ -11,9 +12,9 @@ import { findCodeBlock } from './helpers.ts'
 
 type SetStatus = (pool: Pool, id: number, status: string) => Promise<void>
 
-const { encodeBroadcast, postgresSchema } = require('fastify-websock/postgres')
-const recipe = require('../../example/dist/recipes/postgres-orders.js')
-const kyselyRecipe = require('../../example/dist/recipes/postgres-kysely.js')
+const { encodeBroadcast, postgresSchema } = loadBuilt('fastify-websock/postgres')
+const recipe = loadExample('recipes/postgres-orders')
+const kyselyRecipe = loadExample('recipes/postgres-kysely')
 
 const PAGE = 'docs/deployment/postgresql.md'
 const QUERY_TIMEOUT_MS = 25_000

@@ -1,6 +1,6 @@
-import { join } from 'node:path'
 import type { FastifyPluginAsync } from 'fastify'
 import t from 'tap'
+import { loadBuilt, loadExample } from '../helpers/built.ts'
 import { connect } from '../helpers/client.ts'
 import { buildApp, listen, type Teardown } from '../helpers/server.ts'
 import { turns, until } from '../helpers/until.ts'
@@ -9,10 +9,9 @@ import { turns, until } from '../helpers/until.ts'
 
 /** Serves example/protocols/NAME.ts, and connects a client to it. */
 async function open (t: Teardown, name: string, path: string, protocols: string[] = []) {
-  const file = join(__dirname, '../../example/dist/protocols', `${name}.js`)
-  const [plugin] = Object.values(require(file) as Record<string, FastifyPluginAsync>)
+  const [plugin] = Object.values<FastifyPluginAsync>(loadExample(`protocols/${name}`))
   const { app } = buildApp(t)
-  await app.register(require('fastify-websock') as FastifyPluginAsync)
+  await app.register(loadBuilt('fastify-websock') as FastifyPluginAsync)
   await app.register(plugin!)
   const { port } = await listen(app)
   return { app, client: await connect(t, `ws://127.0.0.1:${port}${path}`, { protocols }) }

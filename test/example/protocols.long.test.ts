@@ -1,15 +1,19 @@
 import { existsSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import type { FastifyPluginAsync } from 'fastify'
 import t from 'tap'
 import { WebSocket } from 'ws'
+import { loadBuilt, loadExample } from '../helpers/built.ts'
 import { runNpm } from '../helpers/npm.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { buildApp, listen, type App, type Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 
+const require = createRequire(import.meta.url)
+
 // The clients have a package.json of their own: ocpp-rpc needs an ajv with a known weakness.
-const clients = join(__dirname, 'clients')
+const clients = join(import.meta.dirname, 'clients')
 if (!existsSync(join(clients, 'node_modules'))) {
   runNpm(clients, 'ci', '--no-audit', '--no-fund', '--ignore-scripts')
 }
@@ -17,11 +21,10 @@ const load = (name: string): any => require(join(clients, 'node_modules', name))
 
 /** Serves example/protocols/NAME.ts. `eachTime`: at first, after a cut, and on another server. */
 async function start (t: Teardown, name: string) {
-  const file = join(__dirname, '../../example/dist/protocols', `${name}.js`)
-  const [plugin] = Object.values(require(file) as Record<string, FastifyPluginAsync>)
+  const [plugin] = Object.values<FastifyPluginAsync>(loadExample(`protocols/${name}`))
   const open = async (): Promise<{ app: App, port: number }> => {
     const { app } = buildApp(t)
-    await app.register(require('fastify-websock') as FastifyPluginAsync)
+    await app.register(loadBuilt('fastify-websock') as FastifyPluginAsync)
     if (plugin !== undefined) await app.register(plugin)
     return listen(app)
   }

@@ -2,6 +2,7 @@ import { Pool } from 'pg'
 import t from 'tap'
 import { createFolder } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
+import { loadExample } from '../helpers/built.ts'
 import { startPostgres } from '../helpers/postgres.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { startServerProcess } from '../helpers/server-process.ts'
@@ -23,7 +24,7 @@ async function createTable (test: Teardown, store: 'player' | 'room') {
   const db = new Pool({ connectionString: url })
   test.teardown(() => db.end())
   await db.query(`DROP TABLE IF EXISTS ${store}s`)
-  await db.query(require(`../../example/dist/recipes/${store}-store.js`).CREATE_TABLE)
+  await db.query(loadExample(`recipes/${store}-store`).CREATE_TABLE)
   return { db, port }
 }
 

@@ -1,18 +1,16 @@
 // A reader adds a recipe to the production app, which sets zod's compilers everywhere.
 import { readdirSync, readFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { TypeBoxValidatorCompiler } from '@fastify/type-provider-typebox'
 import { Ajv } from 'ajv'
 import Fastify, { type FastifyInstance, type FastifyPluginAsync } from 'fastify'
 import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
 import t, { type Test } from 'tap'
 import { RECIPES, ROOT } from '../docs/pages.ts'
+import { loadBuilt, loadExample } from '../helpers/built.ts'
 import { listen } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 import { joinRoom, openClient } from './helpers.ts'
-
-const load = createRequire(join(ROOT, 'package.json'))
 
 /** The options of all recipes. No request here gets as far as using a database. */
 const OPTIONS = {
@@ -35,7 +33,7 @@ async function buildZodApp (hasSerializer: boolean): Promise<FastifyInstance> {
   const app = Fastify()
   app.setValidatorCompiler(validatorCompiler)
   if (hasSerializer) app.setSerializerCompiler(serializerCompiler)
-  await app.register(load('fastify-websock'))
+  await app.register(loadBuilt('fastify-websock'))
   return app
 }
 
@@ -76,7 +74,7 @@ void t.test('finds the recipes that are plugins', async (t) => {
 })
 
 for (const { file, name } of recipes) {
-  const plugin = load(`./example/dist/recipes/${file.replace(/ts$/, 'js')}`)[name]
+  const plugin = loadExample(`recipes/${basename(file, '.ts')}`)[name]
 
   // It has no WebSocket route that the plugin could check, so it checks the compilers itself.
   if (file === 'rest-typebox.ts') {
@@ -92,7 +90,7 @@ for (const { file, name } of recipes) {
       const ajv = new Ajv({ strict: false })
       app.setValidatorCompiler(({ schema }) => ajv.compile(schema))
       app.setSerializerCompiler(() => (data) => JSON.stringify(data))
-      await app.register(load('fastify-websock'))
+      await app.register(loadBuilt('fastify-websock'))
       t.strictSame(await findBrokenSchemas(t, app, plugin), [])
     })
     continue
@@ -115,7 +113,7 @@ for (const { file, name } of recipes) {
 void t.test("such a recipe sends its messages under zod's serializer", async (t) => {
   const app = await buildZodApp(true)
   t.teardown(() => app.close())
-  await app.register(withTypeBox(load('./example/dist/recipes/end-room.js').endRoom), OPTIONS)
+  await app.register(withTypeBox(loadExample('recipes/end-room').endRoom), OPTIONS)
   const { url } = await listen(app as any)
   const room = await joinRoom(openClient(t, url('/ws/meetings')), { room: 'a' })
 

@@ -4,9 +4,10 @@ import { dehydrate, QueryClient } from '@tanstack/react-query'
 import Fastify from 'fastify'
 import t from 'tap'
 import { connect, createApi, queryOf } from '../../src/client/index.ts'
+import { loadBuilt, loadExample } from '../helpers/built.ts'
 import type { Teardown } from '../helpers/server.ts'
 
-const { createCaller, default: websock } = require('fastify-websock')
+const { createCaller, default: websock } = loadBuilt('fastify-websock')
 const PNG = { 'content-type': 'image/png' }
 
 async function authenticate ({ headers }: any): Promise<string> {
@@ -17,7 +18,7 @@ async function authenticate ({ headers }: any): Promise<string> {
 }
 
 for (const library of ['zod', 'typebox']) {
-  const { books, procedures } = require(`../../example/dist/recipes/rest-${library}.js`)
+  const { books, procedures } = loadExample(`recipes/rest-${library}`)
 
   async function start (t: Teardown) {
     const logs: any[] = []

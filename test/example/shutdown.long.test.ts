@@ -5,11 +5,11 @@ import { connect } from '../helpers/client.ts'
 import { startExample, startProgram } from '../helpers/example.ts'
 import { openUnusedSocket } from '../helpers/tcp.ts'
 
-const DIST = join(__dirname, '../../example/dist')
+const EXAMPLE = join(import.meta.dirname, '../../example')
 
 const programs = {
   'the example server': (t: Test) => startExample(t),
-  'a node of two-nodes': (t: Test) => startProgram(t, ['node', 'two-nodes.js', '0'], DIST)
+  'a node of two-nodes': (t: Test) => startProgram(t, ['node', 'two-nodes.ts', '0'], EXAMPLE)
 }
 
 for (const [name, start] of Object.entries(programs)) {

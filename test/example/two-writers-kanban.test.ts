@@ -1,12 +1,13 @@
 // Runs the kanban's procedures and its page's reducers with a store that answers like a database.
 import t from 'tap'
+import { loadExample } from '../helpers/built.ts'
 import { pick, type Random } from '../helpers/random.ts'
 import { findWrongScreen, type SharedApp } from './two-writers.ts'
 
 // Not with `import`: they use the built package, whose types would be merged with those of src/.
-const { procedures } = require('../../example/kanban/server/route.ts')
-const { Store } = require('../../example/kanban/server/store/store.ts')
-const { applyChange, upsertInOrder } = require('../../example/kanban/web/features/board-changes.ts')
+const { procedures } = loadExample('kanban/server/route')
+const { Store } = loadExample('kanban/server/store/store')
+const { applyChange, upsertInOrder } = loadExample('kanban/web/features/board-changes')
 
 type Reducer = (board: any, change: any) => unknown
 

@@ -4,13 +4,14 @@ import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod
 import { WebSocket } from 'ws'
 import { joinRoom } from '../../src/client/index.ts'
 import type * as Library from '../../src/index.ts'
+import { loadBuilt } from '../helpers/built.ts'
 import { FUZZ_SEED, pick, randomFrom, type Random } from '../helpers/random.ts'
 import { buildApp, listen, type Teardown } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 import { apiOf, createNetwork, openClient } from './helpers.ts'
 
 // The kanban imports the built package, so this file does too.
-export const library = require('../..') as typeof Library
+export const library = loadBuilt('fastify-websock') as typeof Library
 
 const ROUNDS = 12
 const WRITERS_PER_NODE = 4

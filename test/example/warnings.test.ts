@@ -1,5 +1,6 @@
 import type { FastifyPluginAsync } from 'fastify'
 import t from 'tap'
+import { loadExample } from '../helpers/built.ts'
 import { startServer } from '../helpers/server.ts'
 import { startPlugin } from './helpers.ts'
 
@@ -41,7 +42,7 @@ for (const [file, options] of Object.entries(PLUGINS)) {
 }
 
 void t.test('example/recipes/zod.ts starts without a warning', async (t) => {
-  const { echoWithZod } = require('../../example/dist/recipes/zod.js') as {
+  const { echoWithZod } = loadExample('recipes/zod') as {
     echoWithZod: FastifyPluginAsync
   }
   const { logs } = await startServer(t, (app) => app.register(echoWithZod))

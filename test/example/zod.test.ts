@@ -1,9 +1,10 @@
 import type { FastifyPluginAsync } from 'fastify'
 import t from 'tap'
+import { loadExample } from '../helpers/built.ts'
 import { connect } from '../helpers/client.ts'
 import { startServer, type Teardown } from '../helpers/server.ts'
 
-const { echoWithZod } = require('../../example/dist/recipes/zod.js') as {
+const { echoWithZod } = loadExample('recipes/zod') as {
   echoWithZod: FastifyPluginAsync
 }
 

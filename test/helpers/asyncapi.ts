@@ -1,11 +1,9 @@
 import { createRequire } from 'node:module'
-import { join } from 'node:path'
 import { Parser } from '@asyncapi/parser'
 import websock from '../../src/index.ts'
 import { asyncapi, type AsyncApiDocument, type AsyncApiOptions } from '../../src/asyncapi/index.ts'
+import { loadExample } from './built.ts'
 import { buildApp, type App, type Teardown } from './server.ts'
-
-const EXAMPLE = join(__dirname, '../../example/dist')
 
 export async function describe (
   t: Teardown,
@@ -21,12 +19,12 @@ export async function describe (
 }
 
 export async function exampleRoutes (app: App): Promise<void> {
-  await app.register(require(join(EXAMPLE, 'connection-timer/connection-timer.js')).connectionTimer)
-  await app.register(require(join(EXAMPLE, 'chat/chat.js')).chat)
-  await app.register(require(join(EXAMPLE, 'echo.js')).echo)
-  await app.register(require(join(EXAMPLE, 'stream.js')).stream)
-  await app.register(require(join(EXAMPLE, 'answer/answer.js')).answer)
-  await app.register(require(join(EXAMPLE, 'gossip/gossip.js')).gossip, { games: [] })
+  await app.register(loadExample('connection-timer/connection-timer').connectionTimer)
+  await app.register(loadExample('chat/chat').chat)
+  await app.register(loadExample('echo').echo)
+  await app.register(loadExample('stream').stream)
+  await app.register(loadExample('answer/answer').answer)
+  await app.register(loadExample('gossip/gossip').gossip, { games: [] })
 }
 
 const parser = new Parser()
@@ -37,7 +35,7 @@ interface Compiler { compile (schema: { $id?: string }, meta?: boolean): unknown
  * Caches the AsyncAPI schemas. Spectral would spend a second recompiling them for each document.
  */
 const { prototype } = (
-  createRequire(require.resolve('@stoplight/spectral-functions'))('ajv') as {
+  createRequire(import.meta.resolve('@stoplight/spectral-functions'))('ajv') as {
     default: { prototype: Compiler }
   }
 ).default

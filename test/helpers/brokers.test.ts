@@ -1,5 +1,4 @@
 import { execFile } from 'node:child_process'
-import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t from 'tap'
 import { findFreePort } from './brokers.ts'
@@ -9,13 +8,12 @@ const COUNT = 600
 
 async function findPortsInAnotherProcess (): Promise<number[]> {
   const { stdout } = await promisify(execFile)(process.execPath, [
-    '--require', join(__dirname, 'transpile.cjs'),
     '--eval', `
-      const { findFreePort } = require('./brokers.ts')
+      import { findFreePort } from './brokers.ts'
       Promise.all(Array.from({ length: ${COUNT} }, findFreePort))
         .then((ports) => console.log(JSON.stringify(ports)))
     `
-  ], { cwd: __dirname })
+  ], { cwd: import.meta.dirname })
   return JSON.parse(stdout)
 }
 

@@ -4,13 +4,13 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Teardown } from './server.ts'
 
-const ROOT = join(__dirname, '..', '..')
+const ROOT = join(import.meta.dirname, '..', '..')
 
 export type ExampleServer = Awaited<ReturnType<typeof startExample>>
 
 /** Starts the server of `npm start` with these environment variables. Rejects if it exits early. */
 export const startExample = (t: Teardown, port = 0, variables: NodeJS.ProcessEnv = {}) =>
-  startProgram(t, ['node', join(ROOT, 'example/dist/server.js')], ROOT, {
+  startProgram(t, ['node', join(ROOT, 'example/server.ts')], ROOT, {
     PORT: String(port), ...variables
   })
 

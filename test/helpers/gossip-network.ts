@@ -1,16 +1,12 @@
-import { createRequire } from 'node:module'
-import { join } from 'node:path'
 import { startNats, startRedis } from './brokers.ts'
 import { skipWithout } from './browser.ts'
+import { loadBuilt } from './built.ts'
 import { openNats } from './engines.ts'
 import { startGossip, type GossipOptions, type GossipServer } from './gossip.ts'
 import { REDIS_CLIENTS } from './redis-clients.ts'
 import type { Teardown } from './server.ts'
 import { until } from './until.ts'
 
-const load = createRequire(__filename)
-// The built engines, because the example uses the built package too.
-const engines = join(__dirname, '../../dist/engines')
 const BARRIER = 'test barrier'
 
 type StartEngine = () => Promise<unknown>
@@ -76,7 +72,7 @@ export const TWO_NODES: readonly NetworkKind[] = [
     skip: skipWithout('redis-server'),
     async open (t) {
       const { port } = await startRedis(t)
-      const { redisEngine } = load(join(engines, 'redis-engine.js'))
+      const { redisEngine } = loadBuilt('fastify-websock/redis')
       return Array(2).fill(async () => redisEngine(REDIS_CLIENTS[0]?.create(port)))
     }
   },
@@ -85,7 +81,7 @@ export const TWO_NODES: readonly NetworkKind[] = [
     skip: skipWithout('nats-server'),
     async open (t) {
       const { port } = await startNats(t)
-      const { natsEngine } = load(join(engines, 'nats-engine.js'))
+      const { natsEngine } = loadBuilt('fastify-websock/nats')
       return Array(2).fill(async () => natsEngine(await openNats(t, port)))
     }
   }

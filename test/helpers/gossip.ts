@@ -1,16 +1,13 @@
 import { randomUUID } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { mock } from 'node:test'
 import type { AddressInfo } from 'node:net'
 import Fastify from 'fastify'
+import { loadBuilt, loadExample } from './built.ts'
 import { connect, type Client } from './client.ts'
 import { createFolder } from './brokers.ts'
 import type { Teardown } from './server.ts'
-
-const ROOT = join(__dirname, '..', '..')
-const load = createRequire(__filename)
 
 export interface Game {
   name: string
@@ -52,12 +49,12 @@ export async function startGossip (
     ...options
   }: GossipOptions = {}
 ) {
-  // The built example imports the package `fastify-websock`, like a user's code.
-  const { gossip } = load(join(ROOT, 'example/dist/gossip/gossip.js'))
+  // The example imports the package `fastify-websock`, like a user's code.
+  const { gossip } = loadExample('gossip/gossip')
   const app: any = Fastify()
   t.teardown(() => app.close())
   let now = 1_000_000
-  await app.register(load(ROOT), websock)
+  await app.register(loadBuilt('fastify-websock'), websock)
   await app.register(gossip, { games, now: () => now, ...options })
   await app.listen({ port: 0, host: '127.0.0.1' })
   const { port } = app.server.address() as AddressInfo

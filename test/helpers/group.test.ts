@@ -2,13 +2,11 @@ import { spawnSync } from 'node:child_process'
 import { readdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { pathToFileURL } from 'node:url'
 import t, { type Test } from 'tap'
+import manifest from '../../package.json' with { type: 'json' }
+import { groupTests } from '../../scripts/group-tests.ts'
 
-const ROOT = join(__dirname, '../..')
-const { groupTests } = require('../../scripts/group-tests.js') as {
-  groupTests: (files: string[]) => { groups: string[][], alone: string[] }
-}
+const ROOT = join(import.meta.dirname, '../..')
 
 const testOf = (body: string): string =>
   `import t from 'tap'\nvoid t.test('a test', async (t) => { ${body} })\n`
@@ -16,13 +14,13 @@ const PASSES = testOf('t.pass()')
 
 /** Runs the script of `npm test` in a project with these files in `test/`. */
 function runTests (t: Test, test: Record<string, string>): { status: unknown, lines: string[] } {
-  const { tap } = require('../../package.json') as { tap: object }
   const config = {
-    ...tap,
-    reporter: join(__dirname, 'reporter.mjs'),
-    'node-arg': [`--require=${join(__dirname, 'transpile.cjs')}`]
+    ...manifest.tap,
+    reporter: join(import.meta.dirname, 'reporter.mjs'),
+    'node-arg': [`--require=${join(import.meta.dirname, 'preload.ts')}`]
   }
-  const cwd = t.testdir({ 'package.json': JSON.stringify({ tap: config }), test })
+  const project = JSON.stringify({ type: 'module', tap: config })
+  const cwd = t.testdir({ 'package.json': project, test })
   symlinkSync(join(ROOT, 'node_modules'), join(cwd, 'node_modules'), 'junction')
   // tap passes its configuration to this process in variables.
   const env = Object.fromEntries(
@@ -70,7 +68,7 @@ void t.test('a run counts the assertions of all files, and names the failed ones
 })
 
 void t.test('a run names a file that has blocked until its time limit', async (t) => {
-  const { default: Reporter } = await import(pathToFileURL(join(__dirname, 'reporter.mjs')).href)
+  const { default: Reporter } = await import(import.meta.resolve('./reporter.mjs'))
   // This is all that tap prints for a process whose output is still buffered behind another's.
   const output = ['not ok 2 - timeout!', '  ---', '  expired: test/blocks.test.ts', '  ...', '']
   const report = await text(new Reporter().end(output.join('\n')))

@@ -1,9 +1,6 @@
-export const { lockedVersionOf, runNpm } = require('../../scripts/run-npm.js') as {
-  /** Returns the version of a package in this repository's package-lock.json. */
-  lockedVersionOf: (name: string) => string
-  /** Runs npm in a folder, on any operating system, and returns its standard output. */
-  runNpm: (cwd: string, ...args: string[]) => string
-}
+import { lockedVersionOf, runNpm } from '../../scripts/run-npm.ts'
+
+export { lockedVersionOf, runNpm }
 
 /** The versions of the packages that the manual installs, but that are not devDependencies. */
 const OTHER_VERSIONS: Record<string, string> = { 'fastify-cli': '8.0.4' }

@@ -1,6 +1,5 @@
-import { existsSync } from 'node:fs'
 import { cp, mkdir } from 'node:fs/promises'
-import { join, relative } from 'node:path'
+import { join } from 'node:path'
 import { PACKED_PAGES, PRODUCTION_APP, RECIPES, ROOT } from '../docs/pages.ts'
 import { runNpm } from './npm.ts'
 
@@ -14,7 +13,7 @@ export async function pack (dir: string) {
   for (const name of ['package.json', 'LICENSE', ...PACKED_PAGES]) {
     await cp(join(ROOT, name), join(stage, name))
   }
-  await cp(join(ROOT, 'dist'), join(stage, 'dist'), { recursive: true, filter: hasSource })
+  await cp(join(ROOT, 'dist'), join(stage, 'dist'), { recursive: true })
   await cp(join(ROOT, 'docs/images'), join(stage, 'docs/images'), { recursive: true })
   for (const folder of [RECIPES, PRODUCTION_APP]) {
     await cp(join(ROOT, folder), join(stage, folder), { recursive: true })
@@ -22,12 +21,4 @@ export async function pack (dir: string) {
   const options = ['--json', '--ignore-scripts', '--pack-destination', dir]
   const [{ filename }] = JSON.parse(runNpm(stage, 'pack', ...options))
   return { tarball: join(dir, filename) }
-}
-
-/** Whether a path in dist was built from the current src, rather than left by an earlier build. */
-function hasSource (path: string): boolean {
-  // dist/entry.js is generated from src/index.ts.
-  const name = relative(join(ROOT, 'dist'), path).replace(/^entry\./, 'index.')
-  const source = join(ROOT, 'src', name)
-  return existsSync(source) || existsSync(source.replace(/(\.d\.m?ts|\.m?js)$/, '.ts'))
 }

@@ -1,4 +1,5 @@
 import crypto from 'node:crypto'
+import { assignBuiltin } from './builtins.ts'
 import type { Teardown } from './server.ts'
 
 /** The range from which the server draws the digits of a token. */
@@ -11,9 +12,9 @@ const SECRETS = 2 ** 48 - 1
 export function askForReceipts (t: Teardown, token: string): string {
   const [digits] = /\d+/.exec(token)!
   const { randomInt } = crypto
-  Object.assign(crypto, {
+  assignBuiltin(crypto, {
     randomInt: (...args: [number]) => args[0] === SECRETS ? Number(digits) : randomInt(...args)
   })
-  t.teardown(() => { crypto.randomInt = randomInt })
+  t.teardown(() => assignBuiltin(crypto, { randomInt }))
   return token.replace(digits, '')
 }

@@ -1,7 +1,7 @@
 import { Transform } from 'node:stream'
 
 /** The programs that scripts/test.js writes. Their subtests are test files. */
-const GROUP = /\.tap\/groups\/\d+\.cjs$/
+const GROUP = /\.tap\/groups\/\d+\.mjs$/
 const RESULT = /^(?<status>ok|not ok) \d+ - (?<name>.*?)(?<comment> # .*)?$/
 
 /**

@@ -23,9 +23,8 @@ export function forkFixture (
   args: readonly string[] = [],
   { execArgv = [], env = {} }: { execArgv?: string[], env?: Readonly<Record<string, string>> } = {}
 ): ChildProcess {
-  // Omit this process's flags and environment. The child needs no TypeScript loader, which would
-  // inflate its heap.
-  const child = fork(resolve(__dirname, '../fixtures', fixture), args, {
+  // Omit this process's flags and environment. tap's modules would inflate the child's heap.
+  const child = fork(resolve(import.meta.dirname, '../fixtures', fixture), args, {
     execArgv, env: { PATH: process.env['PATH'], ...env }
   })
   killAtExit(child)

@@ -13,7 +13,8 @@ import websock, {
 
 export interface Teardown { teardown: (handler: () => unknown) => void }
 
-const readFixture = (name: string): Buffer => readFileSync(join(__dirname, '../fixtures', name))
+const readFixture = (name: string): Buffer =>
+  readFileSync(join(import.meta.dirname, '../fixtures', name))
 export const HTTPS = {
   key: readFixture('localhost-key.pem'), cert: readFixture('localhost-cert.pem')
 }

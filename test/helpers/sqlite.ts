@@ -1,5 +1,8 @@
+import { createRequire } from 'node:module'
 import { DatabaseSync } from 'node:sqlite'
 import type { LocalEngineOptions } from '../../src/engines/local-engine.ts'
+
+const require = createRequire(import.meta.url)
 
 export type SqliteClass = NonNullable<LocalEngineOptions['Database']>
 

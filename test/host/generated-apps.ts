@@ -1,6 +1,6 @@
 // Random Fastify apps, and the requests to try on them.
 import type { IncomingMessage } from 'node:http'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import Fastify, { type FastifyInstance, type RouteOptions } from 'fastify'
 import websock from '../../src/index.ts'
 import { createStrategy, STRATEGY_KINDS, type StrategyKind } from './strategies.ts'

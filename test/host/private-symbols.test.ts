@@ -1,4 +1,5 @@
 // Needs its own process: it loads Fastify again, as a later version that has renamed a symbol.
+import { createRequire } from 'node:module'
 import { dirname } from 'node:path'
 import type Fastify from 'fastify'
 import t from 'tap'
@@ -8,6 +9,8 @@ import {
   addUntyped, echo, listen, type App, type LogLine, type Teardown
 } from '../helpers/server.ts'
 import { OTHER, otherListener, upgradeStatus } from './other-listener.ts'
+
+const require = createRequire(import.meta.url)
 
 async function startWithRenamed (t: Teardown, ...keys: string[]) {
   const folder = dirname(require.resolve('fastify'))

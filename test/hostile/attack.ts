@@ -35,7 +35,7 @@ export async function attackChild (
   // The child gets none of the test runner's environment variables. By default V8 leaves up to 48
   // MiB of garbage uncollected. With 2 MiB semi-spaces and one glibc arena, RSS reflects the memory
   // that the server really retains.
-  const server = new ServerProcess(fork(join(__dirname, 'server.js'), [kind], {
+  const server = new ServerProcess(fork(join(import.meta.dirname, 'server.ts'), [kind], {
     env: { PATH: process.env['PATH'], MALLOC_ARENA_MAX: '1' },
     execArgv: ['--expose-gc', '--max-semi-space-size=2']
   }))

@@ -1,12 +1,11 @@
 import { execFile } from 'node:child_process'
 import { resolve } from 'node:path'
 import { promisify } from 'node:util'
-import { build } from 'esbuild'
 import t from 'tap'
 import type { Report } from './attack.ts'
 import { GROUPS } from './suite.ts'
 
-const root = resolve(__dirname, '../..')
+const root = resolve(import.meta.dirname, '../..')
 const MIB = 1024 * 1024
 /** The share of its CPU time that the server may use without returning to the event loop. */
 const MAX_BUSY_SHARE = 0.25
@@ -41,18 +40,9 @@ void t.test(TITLE, { timeout: 280_000 }, async (t) => {
 async function run (): Promise<Report> {
   // Omit tap's environment variables, which would instrument the server and inflate its memory.
   const options = { cwd: root, env: { PATH: process.env['PATH'] }, maxBuffer: 16 * MIB }
-  await build({
-    absWorkingDir: root,
-    entryPoints: ['run', 'server'].map((name) => `test/hostile/${name}.ts`),
-    outdir: 'dist/hostile',
-    bundle: true,
-    packages: 'external',
-    platform: 'node',
-    format: 'cjs'
-  })
   // The runner exits with 1 when a case fails. Here each case is asserted by its name.
   const { stdout, stderr } = await promisify(execFile)(
-    process.execPath, ['dist/hostile/run.js', '--json'], options
+    process.execPath, ['test/hostile/run.ts', '--json'], options
   ).catch((error: { stdout: string, stderr: string }) => error)
   if (!stdout.startsWith('{')) throw new Error(`the runner failed: ${stderr}`)
   return JSON.parse(stdout) as Report

@@ -3,6 +3,7 @@ import type { AddressInfo } from 'node:net'
 import fastifyWebsocket from '@fastify/websocket'
 import Fastify, { type FastifyPluginCallback, type RouteShorthandOptions } from 'fastify'
 import { WebSocketServer, type WebSocket } from 'ws'
+import { loadBuilt } from '../helpers/built.ts'
 import { ENDPOINTS, type Endpoint } from './case.ts'
 
 /** Which implementation runs the echo server, in a process of its own. */
@@ -47,7 +48,7 @@ const OPTIONS: Partial<Record<Endpoint, object>> = {
 const STARTS: Readonly<Record<ServerKind, (endpoint: Endpoint) => Promise<Server>>> = {
   ours: (endpoint) => {
     // Loaded untyped, because the types of dist and src cannot be in one program.
-    const websock = require('fastify-websock') as FastifyPluginCallback<object>
+    const websock = loadBuilt('fastify-websock') as FastifyPluginCallback<object>
     const websocketHandler = {
       handleIn: (message: unknown, _state: unknown, ws: { push: (message: unknown) => unknown }) =>
         ws.push(message)
@@ -141,4 +142,4 @@ function cpuMsSince (before?: NodeJS.CpuUsage): number {
 function send (type: string, value: unknown): void { process.send?.({ type, value }) }
 
 // Other files import this one for its types and `max`.
-if (process.send !== undefined && require.main === module) void main(process.argv[2] as ServerKind)
+if (process.send !== undefined && import.meta.main) void main(process.argv[2] as ServerKind)

@@ -1,5 +1,5 @@
 import { Type, TypeBoxValidatorCompiler } from '@fastify/type-provider-typebox'
-import Ajv from 'ajv'
+import { Ajv } from 'ajv'
 import type { FastifyInstance } from 'fastify'
 import t, { type Test } from 'tap'
 import { Compile } from 'typebox/compile'

@@ -5,7 +5,7 @@ import t, { type Test } from 'tap'
 import { WebSocket } from 'ws'
 import { startServerProcess } from '../helpers/server-process.ts'
 
-const { casesOf } = createRequire(__filename)('../fixtures/library-cases.cjs') as {
+const { casesOf } = createRequire(import.meta.url)('../fixtures/library-cases.cjs') as {
   casesOf (library: string): Map<string, () => [schema: unknown, json: string]>
 }
 

@@ -3,6 +3,7 @@
 import zlib from 'node:zlib'
 import t, { type Test } from 'tap'
 import { createProcedure, type WebsockOptions } from '../../src/index.ts'
+import { captureBuiltin } from '../helpers/builtins.ts'
 import { compressed } from '../helpers/compressed.ts'
 import { connectManually } from '../helpers/manual-link.ts'
 import { closeFrame, frame, openRaw, text, wire, wireUntilClose } from '../helpers/raw.ts'
@@ -219,7 +220,7 @@ void t.test('decompression takes turns, even if no callback runs', async (t) => 
   const blocked = (): Handler => ({ init: () => slow.opened, handleIn () {} })
   const { client, work } = await start(t, blocked, { compress: true })
   const { inflateRawSync } = zlib
-  t.capture(zlib, 'inflateRawSync', (data: Buffer, options: zlib.ZlibOptions) => {
+  captureBuiltin(t, zlib, 'inflateRawSync', (data: Buffer, options: zlib.ZlibOptions) => {
     work.spend(work.done.length)
     return inflateRawSync(data, options)
   })

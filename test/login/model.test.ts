@@ -1,6 +1,6 @@
 // A login under random renewals, delays and endings, compared with a model of its deadline.
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import t from 'tap'
 import type { Clock } from '../../src/server/scheduling/event-loop.ts'
 import { findInternals } from '../../src/server/plugin/plugin.ts'

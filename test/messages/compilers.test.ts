@@ -1,5 +1,5 @@
 import { Type } from '@fastify/type-provider-typebox'
-import Ajv from 'ajv'
+import { Ajv } from 'ajv'
 import t from 'tap'
 import { typed } from '../../src/index.ts'
 import { ask, connectAndSend, endAfter } from '../helpers/client.ts'

@@ -1,5 +1,5 @@
 import { TypeBoxValidatorCompiler } from '@fastify/type-provider-typebox'
-import S from 'fluent-json-schema'
+import { S } from 'fluent-json-schema'
 import t, { type Test } from 'tap'
 import { Type, type TSchema } from 'typebox'
 import { createCaller } from '../../src/index.ts'

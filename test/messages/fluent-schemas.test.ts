@@ -1,6 +1,6 @@
 // Builders of fluent-json-schema, in every place that takes a schema.
 import { Ajv } from 'ajv'
-import S from 'fluent-json-schema'
+import { S } from 'fluent-json-schema'
 import t, { type Test } from 'tap'
 import { asyncapi } from '../../src/asyncapi/index.ts'
 import { createCaller, createProcedure } from '../../src/index.ts'

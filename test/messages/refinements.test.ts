@@ -1,6 +1,6 @@
 // `Type.Refine` of TypeBox: applied by TypeBox's compiler, and rejected if Ajv ignores it.
 import { Type, TypeBoxValidatorCompiler, type TSchema } from '@fastify/type-provider-typebox'
-import Ajv from 'ajv'
+import { Ajv } from 'ajv'
 import t, { type Test } from 'tap'
 import { asyncapi } from '../../src/asyncapi/index.ts'
 import { createCaller, typed } from '../../src/index.ts'

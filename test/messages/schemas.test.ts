@@ -1,6 +1,6 @@
 import { Type, TypeBoxValidatorCompiler } from '@fastify/type-provider-typebox'
 import { decode, encode } from '@msgpack/msgpack'
-import Ajv from 'ajv'
+import { Ajv } from 'ajv'
 import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
 import t from 'tap'
 import * as v from 'valibot'

@@ -1,5 +1,6 @@
 // Fastify's standalone validators and serializers: a build writes files, and production reads them.
 import { createHash } from 'node:crypto'
+import { createRequire } from 'node:module'
 import { compileFunction } from 'node:vm'
 import { StandaloneValidator } from '@fastify/ajv-compiler'
 import { StandaloneSerializer } from '@fastify/fast-json-stringify-compiler'
@@ -7,6 +8,8 @@ import t, { type Test } from 'tap'
 import { createProcedure } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'
 import { addUntyped, startServer, type App, type UntypedRoute } from '../helpers/server.ts'
+
+const require = createRequire(import.meta.url)
 
 interface Definition {
   method: string

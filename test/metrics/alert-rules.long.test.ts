@@ -7,7 +7,7 @@ import { readPage } from '../docs/pages.ts'
 import { createFolder } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 
-const RULES = join(__dirname, '../../example/recipes/alerts.yml')
+const RULES = join(import.meta.dirname, '../../example/recipes/alerts.yml')
 const skip = skipWithout('promtool')
 
 interface Scenario {

@@ -41,7 +41,7 @@ void t.test('a server bundled into one file serves its AsyncAPI page', async (t)
   for (const [extension, options] of Object.entries(FORMATS)) {
     const outfile = join(folder, `server.${extension}`)
     await build({
-      stdin: { contents: SERVER, resolveDir: __dirname },
+      stdin: { contents: SERVER, resolveDir: import.meta.dirname },
       bundle: true,
       platform: 'node',
       outfile,

@@ -5,7 +5,7 @@ import { ClientError, ReplyError } from '../../src/client/index.ts'
 
 // The ES module build of the client is a bundle, so it has its own copy of the class.
 const { outputFiles: [bundle] } = buildSync({
-  entryPoints: [join(__dirname, '../../src/client/index.ts')],
+  entryPoints: [join(import.meta.dirname, '../../src/client/index.ts')],
   bundle: true,
   minify: true,
   format: 'esm',

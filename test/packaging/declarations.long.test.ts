@@ -6,7 +6,7 @@ import ts from 'typescript'
 import { createFolder } from '../helpers/brokers.ts'
 import { skipOnWindows } from '../helpers/browser.ts'
 
-const ROOT = join(__dirname, '../..')
+const ROOT = join(import.meta.dirname, '../..')
 const skip = skipOnWindows('Installing with symlinks')
 
 interface Resolution {
@@ -115,7 +115,7 @@ function findErrors (program: ts.Program, folder: string): string {
 }
 
 function readFixture (name: string): string {
-  return readFileSync(join(__dirname, `monorepo/${name}.txt`), 'utf8')
+  return readFileSync(join(import.meta.dirname, `monorepo/${name}.txt`), 'utf8')
 }
 
 function write (path: string, text: string): string {

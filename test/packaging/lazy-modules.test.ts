@@ -27,7 +27,7 @@ main()
 
 void t.test('the default compilers are loaded at startup, if a schema needs them', async (t) => {
   const { stdout } = await promisify(execFile)(process.execPath, ['--eval', SERVER], {
-    cwd: __dirname, env: { PATH: process.env['PATH'] }
+    cwd: import.meta.dirname, env: { PATH: process.env['PATH'] }
   })
   t.strictSame(JSON.parse(stdout), {
     without: [], withSchemas: ['ajv-compiler', 'fast-json-stringify-compiler']

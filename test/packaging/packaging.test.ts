@@ -2,6 +2,7 @@ import { execFile } from 'node:child_process'
 import {
   cp, mkdir, mkdtemp, readdir, readFile, realpath, rm, symlink, writeFile
 } from 'node:fs/promises'
+import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { basename, dirname, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
@@ -14,13 +15,15 @@ import { runNpm } from '../helpers/npm.ts'
 import { pack } from '../helpers/pack.ts'
 import { LONG } from '../helpers/scale.ts'
 
+const require = createRequire(import.meta.url)
 const execute = promisify(execFile)
-const root = resolve(__dirname, '../..')
+const root = resolve(import.meta.dirname, '../..')
 const modules = join(root, 'node_modules')
-const fixtures = join(__dirname, 'consumers')
+const fixtures = join(import.meta.dirname, 'consumers')
 // The packages that a consumer installs itself. All others must be in `dependencies`. `ws` is for
 // their clients, `prom-client` for the metrics.
 const CONSUMER = ['fastify', '@types/node', 'ws', '@types/ws', 'prom-client']
+const BUILD_INPUTS = ['src', 'scripts', 'example/kanban', 'rolldown.config.ts', 'tsconfig.json']
 
 const { ModuleKind, ModuleResolutionKind } = ts
 /** Type checks take most of the time, so they run only in `npm run test:long`. */
@@ -34,7 +37,7 @@ const RESOLUTIONS: Record<string, ts.CompilerOptions> = {
 void t.test('prepare skips the build without devDependencies, in any folder', async (t) => {
   const checkout = await mkdtemp(join(tmpdir(), 'fastify-websock-'))
   t.teardown(() => rm(checkout, { recursive: true, force: true }))
-  await cp(join(root, 'scripts'), join(checkout, 'scripts'), { recursive: true })
+  await copy(['package.json', 'scripts'], checkout)
   const { stderr } = await execute(process.execPath, [join(checkout, 'scripts/prepare.js')])
   t.match(stderr, 'the devDependencies are not installed')
 })
@@ -44,11 +47,11 @@ void t.test('a file of an earlier build does not reach the package', {
 }, async (t) => {
   const checkout = await realpath(await mkdtemp(join(tmpdir(), 'fastify-websock-')))
   t.teardown(() => rm(checkout, { recursive: true, force: true }))
-  await cp(join(root, 'scripts'), join(checkout, 'scripts'), { recursive: true })
+  await copy(BUILD_INPUTS, checkout)
   await symlink(modules, join(checkout, 'node_modules'))
   const manifest = JSON.parse(await readFile(join(root, 'package.json'), 'utf8'))
-  // Like the real build, this one only adds files.
-  manifest.scripts.build = 'mkdir -p dist && touch dist/current.js'
+  // The declarations would take most of the time.
+  manifest.scripts.build = manifest.scripts.build.replace(/ && tsc .*/, '')
   await writeFile(join(checkout, 'package.json'), JSON.stringify(manifest))
   const leaveStaleFile = async (): Promise<void> => {
     await mkdir(join(checkout, 'dist'), { recursive: true })
@@ -58,13 +61,16 @@ void t.test('a file of an earlier build does not reach the package', {
   await leaveStaleFile()
   const [{ files }] = JSON.parse(runNpm(checkout, 'pack', '--dry-run', '--json', '--silent'))
   const packed = files.map(({ path }: { path: string }) => path)
-  t.strictSame(packed.sort(), ['dist/current.js', 'package.json'], 'npm pack')
+  t.ok(packed.includes('dist/entry.js'), 'npm pack builds')
+  t.notOk(packed.includes('dist/moved.js'), 'npm pack')
 
   // An install from a folder runs only this script.
   await leaveStaleFile()
   const env = { ...process.env, INIT_CWD: tmpdir(), npm_config_loglevel: 'silent' }
   await execute(process.execPath, [join(checkout, 'scripts/prepare.js')], { env })
-  t.strictSame(await readdir(join(checkout, 'dist')), ['current.js'], 'prepare')
+  const built = await readdir(join(checkout, 'dist'))
+  t.ok(built.includes('entry.js'), 'prepare builds')
+  t.notOk(built.includes('moved.js'), 'prepare')
 })
 
 void t.test('the package', { skip: skipOnWindows('Installing with symlinks') }, async (t) => {
@@ -149,6 +155,10 @@ void t.test('deep imports of dist files keep working, with the same exports', (t
   }
   t.end()
 })
+
+async function copy (paths: readonly string[], checkout: string): Promise<void> {
+  for (const path of paths) await cp(join(root, path), join(checkout, path), { recursive: true })
+}
 
 /**
  * Returns the type errors in these files and in the package's declarations. Other declarations are

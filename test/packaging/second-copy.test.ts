@@ -1,27 +1,13 @@
 // A monorepo in which a shared package imports another copy of the package than the server.
-import { createRequire } from 'node:module'
-import { join } from 'node:path'
 import t from 'tap'
-import { buildSync } from 'esbuild'
 import { WebSocket } from 'ws'
 import { connect as connectClient, createApi } from '../../src/client/index.ts'
 import * as own from '../../src/index.ts'
+import { loadBuilt } from '../helpers/built.ts'
 import { connect } from '../helpers/client.ts'
 import { startServer, startUntyped } from '../helpers/server.ts'
 
-const entry = join(__dirname, '../../src/index.ts')
-
-function loadCopy (): typeof own {
-  const { outputFiles: [bundle] } = buildSync({
-    entryPoints: [entry], bundle: true, platform: 'node', packages: 'external', write: false
-  })
-  const module = { exports: {} }
-  // eslint-disable-next-line no-new-func
-  new Function('module', 'require', bundle!.text)(module, createRequire(entry))
-  return module.exports as typeof own
-}
-
-const copy = loadCopy()
+const copy: typeof own = loadBuilt('fastify-websock')
 
 void t.test('typed() of a second copy keeps dates', async (t) => {
   t.not(copy.typed, own.typed)

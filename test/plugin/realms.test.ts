@@ -8,6 +8,8 @@ import Fastify from 'fastify'
 import t from 'tap'
 import { disableJit, usedMemory } from '../helpers/memory.ts'
 
+const require = createRequire(import.meta.url)
+
 // V8's compilers and caches would keep a context for some more collections.
 disableJit()
 setFlagsFromString('--retain-maps-for-n-gc=0')

@@ -1,5 +1,5 @@
 import t, { type Test } from 'tap'
-import Ajv from 'ajv'
+import { Ajv } from 'ajv'
 import {
   Type, TypeBoxValidatorCompiler, type TypeBoxTypeProvider
 } from '@fastify/type-provider-typebox'

@@ -12,7 +12,7 @@ const options = { skip: skipWithout('chromium'), timeout: 200_000 }
 
 const script = buildSync({
   stdin: {
-    resolveDir: join(__dirname, '../../src/client'),
+    resolveDir: join(import.meta.dirname, '../../src/client'),
     contents: `
       import { connect } from './index.ts'
       import { PollingWebSocket } from './polling/index.ts'

@@ -1,3 +1,4 @@
+import dns from 'node:dns'
 import { once } from 'node:events'
 import { connect as connectHttp2 } from 'node:http2'
 import type { AddressInfo } from 'node:net'
@@ -229,7 +230,6 @@ void t.test('serves each address of localhost', {
   skip: process.platform !== 'linux' && 'only Linux has a second loopback address'
 }, async (t) => {
   const addresses = [{ address: '127.0.0.1', family: 4 }, { address: '127.0.0.2', family: 4 }]
-  const dns = require('node:dns')
   const { lookup } = dns
   t.capture(dns, 'lookup', (host: string, options: any, done: any) => {
     if (host !== 'localhost') lookup(host, options, done)

@@ -2,6 +2,7 @@ import crypto from 'node:crypto'
 import { Registry } from 'prom-client'
 import t from 'tap'
 import { websockMetrics } from '../../src/metrics/index.ts'
+import { captureBuiltin } from '../helpers/builtins.ts'
 import { closeFrame, text } from '../helpers/frames.ts'
 import { echo, startRoute, startServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
@@ -197,7 +198,7 @@ void t.test('the token appears in no log entry, stats or metric', async (t) => {
 // No sample of tokens can show that they are unpredictable, so this checks their source.
 void t.test('each token has 128 new bits from the secure random generator', async (t) => {
   const { http } = await startPolling(t)
-  const takeCalls = t.capture(crypto, 'randomBytes', crypto.randomBytes)
+  const takeCalls = captureBuiltin(t, crypto, 'randomBytes', crypto.randomBytes)
   for (let count = 0; count < 3; count++) {
     const { token } = await RawConnection.open(http('/'))
     const secret = Buffer.from(token.slice(token.indexOf('.') + 1), 'base64url')

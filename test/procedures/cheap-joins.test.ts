@@ -1,6 +1,7 @@
 import crypto from 'node:crypto'
 import t from 'tap'
 import { z } from 'zod'
+import { captureBuiltin } from '../helpers/builtins.ts'
 import { procedure, start } from './server.ts'
 
 void t.test('leaving and joining again needs no hash, stack trace or timer', async (t) => {
@@ -14,7 +15,7 @@ void t.test('leaving and joining again needs no hash, stack trace or timer', asy
   })
   const { peer } = await start(t, { watch }, { zod: true, options: { terminateTimeoutMs: 4321 } })
   const { topics } = await peer.enter('watch', 1)
-  const hashes = t.capture(crypto, 'createHash', crypto.createHash)
+  const hashes = captureBuiltin(t, crypto, 'createHash', crypto.createHash)
   const timers = t.capture(globalThis, 'setTimeout', setTimeout)
   const { stackTraceLimit } = Error
   peer.leave(1)

@@ -1,5 +1,6 @@
 import timerPromises from 'node:timers/promises'
 import root, { type Test } from 'tap'
+import { assignBuiltin } from '../helpers/builtins.ts'
 import { turns } from '../helpers/until.ts'
 
 /** Timers up to this length stay real, because they only yield. `until` polls with them. */
@@ -119,7 +120,7 @@ export class FrozenClock {
       clearTimeout: clear,
       clearInterval: clear
     })
-    Object.assign(timerPromises, {
+    assignBuiltin(timerPromises, {
       setTimeout: (ms: number, _value?: undefined, { signal }: { signal?: AbortSignal } = {}) =>
         new Promise<void>((resolve, reject) => {
           if (this.isExact && signal !== undefined) {
@@ -132,7 +133,7 @@ export class FrozenClock {
     return () => {
       Reflect.deleteProperty(performance, 'now')
       Object.assign(globalThis, { setTimeout, setInterval, clearTimeout, clearInterval })
-      Object.assign(timerPromises, { setTimeout: delay })
+      assignBuiltin(timerPromises, { setTimeout: delay })
     }
   }
 

@@ -4,7 +4,7 @@ import { inspect } from 'node:util'
 import { deserialize, serialize } from 'node:v8'
 import { Type, type TSchema } from '@fastify/type-provider-typebox'
 import { decode, encode } from '@msgpack/msgpack'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import t from 'tap'
 import { MemoryNetwork } from '../../src/engines/memory-engine.ts'
 import {

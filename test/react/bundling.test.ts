@@ -3,8 +3,9 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { buildSync } from 'esbuild'
 import t from 'tap'
+import { loadBuilt } from '../helpers/built.ts'
 
-const ROOT = join(__dirname, '../..')
+const ROOT = join(import.meta.dirname, '../..')
 const HOOKS = ['useJoin', 'useRefetchOn', 'useStatus', 'useStream']
 
 /** Bundles an app that uses `connect` and these hooks. */
@@ -26,7 +27,7 @@ function bundle (hooks: string[]): { code: string, files: string[] } {
 }
 
 void t.test('both builds export the hooks, and begin with the client directive', async (t) => {
-  t.strictSame(Object.keys(require('fastify-websock/react')).sort(), HOOKS)
+  t.strictSame(Object.keys(loadBuilt('fastify-websock/react')).sort(), HOOKS)
   for (const file of ['index.js', 'index.mjs']) {
     const code = readFileSync(join(ROOT, 'dist/react', file), 'utf8')
     t.match(code, /^("use strict";\s+)?["']use client["'];/, file)

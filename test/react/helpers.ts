@@ -1,3 +1,4 @@
+import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { compileFunction } from 'node:vm'
 import { buildSync } from 'esbuild'
@@ -9,6 +10,8 @@ import { startServer, type Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 import type * as Bundled from './libraries.ts'
 
+const require = createRequire(import.meta.url)
+
 export type Libraries = typeof Bundled
 
 // The components of these tests render no elements, so React needs next to nothing of a browser.
@@ -18,7 +21,7 @@ const ownerDocument = { addEventListener () {}, defaultView: window }
 /** Loads the development build of React, and the libraries that use it. */
 export function loadReact (): Libraries {
   const { outputFiles } = buildSync({
-    absWorkingDir: join(__dirname, '../..'),
+    absWorkingDir: join(import.meta.dirname, '../..'),
     entryPoints: ['test/react/libraries.ts'],
     bundle: true,
     platform: 'node',

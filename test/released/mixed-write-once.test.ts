@@ -1,5 +1,6 @@
 // A node with the baseline's write-once.ts and one with `createWriteOnce` share a database.
 import { readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import fastifyPostgres from '@fastify/postgres'
 import type { Pool, PoolClient } from 'pg'
@@ -12,6 +13,7 @@ import { createDatabase, startPostgres } from '../helpers/postgres.ts'
 import { buildApp } from '../helpers/server.ts'
 import { checkOut, loadBaseline, loadCurrent, type Libraries } from './baseline.ts'
 
+const require = createRequire(import.meta.url)
 const RACES = 50
 
 /** Returns a function that writes a number to a target, and resolves with the row's id. */

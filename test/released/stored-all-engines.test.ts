@@ -11,11 +11,11 @@ import { connectAdmin } from '../helpers/redis-clients.ts'
 import { DATABASES } from '../helpers/sqlite.ts'
 import { checkPostgres, checkStore } from './stored-checks.ts'
 import { agePostgres, ageRedis, ageSqliteFile, shiftRedisTimes } from './stored-helpers.ts'
-import storedBy050 from './stored/0.5.0/clients.json'
+import storedBy050 from './stored/0.5.0/clients.json' with { type: 'json' }
 import { TOPICS, WEEK_MS } from './stored/0.5.0/topics.ts'
-import storedBy122 from './stored/1.2.2/clients.json'
-import storedBy200 from './stored/2.0.0/clients.json'
-import storedBy300 from './stored/3.0.0/clients.json'
+import storedBy122 from './stored/1.2.2/clients.json' with { type: 'json' }
+import storedBy200 from './stored/2.0.0/clients.json' with { type: 'json' }
+import storedBy300 from './stored/3.0.0/clients.json' with { type: 'json' }
 
 // Each of these folders of stored/ has the topics of stored/0.5.0/topics.ts in a SQLite file, in
 // PostgreSQL, and twice in one Redis.
@@ -25,7 +25,7 @@ const FIXTURES = {
 const REDIS_OPTIONS = { redis: {}, sharded: { prefix: 'präfix:', sharded: true } }
 
 for (const [version, stored] of Object.entries(FIXTURES)) {
-  const fixture = (name: string): string => join(__dirname, 'stored', version, name)
+  const fixture = (name: string): string => join(import.meta.dirname, 'stored', version, name)
 
   void t.test(`the SQLite file of ${version}`, async (t) => {
     for (const [name, Database] of DATABASES) {

@@ -9,8 +9,8 @@ import { createFolder, REDIS, startBroker } from '../helpers/brokers.ts'
 import type { Teardown, TestServer } from '../helpers/server.ts'
 import { DATABASES } from '../helpers/sqlite.ts'
 import { ageSqliteFile, follow, next, startFollowing, type Message } from './stored-helpers.ts'
-import stored from './stored/0.3.0.json'
-import storedInFile from './stored/0.4.0.json'
+import stored from './stored/0.3.0.json' with { type: 'json' }
+import storedInFile from './stored/0.4.0.json' with { type: 'json' }
 
 // stored/0.3.0.rdb is a Redis with kept topics that 0.3.0 has written. Its keys have no expiry, so
 // that it can be loaded at any time. stored/0.3.0.json has the time of writing, the expiry of each
@@ -70,7 +70,7 @@ const topics = TOPICS.map(({ name, keep }) => topic<{ Message: Message }>(name, 
 
 void t.test('clients continue from each position in a Redis that 0.3.0 has written', async (t) => {
   const redis = await startBroker(t, REDIS, (folder) =>
-    copyFile(join(__dirname, 'stored/0.3.0.rdb'), join(folder, 'dump.rdb')))
+    copyFile(join(import.meta.dirname, 'stored/0.3.0.rdb'), join(folder, 'dump.rdb')))
   const url = `redis://127.0.0.1:${redis.port}`
   const servers = new Map<string, TestServer>()
   for (const [name, options] of Object.entries(ENGINES)) {
@@ -84,7 +84,7 @@ void t.test('clients continue from each position in a Redis that 0.3.0 has writt
 for (const [name, Database] of DATABASES) {
   void t.test(`clients continue from each position in a file of 0.4.0, with ${name}`, async (t) => {
     const folder = createFolder(t)
-    await copyFile(join(__dirname, 'stored/0.4.0.db'), join(folder, 'log.db'))
+    await copyFile(join(import.meta.dirname, 'stored/0.4.0.db'), join(folder, 'log.db'))
     ageSqliteFile(Database!, join(folder, 'log.db'), storedInFile.savedAt)
     const server = await startFollowing(t, localEngine(folder, { Database }), topics)
     const { websock } = server.app

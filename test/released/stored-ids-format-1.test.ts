@@ -9,7 +9,7 @@ import { createFolder, REDIS, startBroker } from '../helpers/brokers.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { DATABASES } from '../helpers/sqlite.ts'
 import { ageSqliteFile, follow, next, startFollowing, type Message } from './stored-helpers.ts'
-import stored from './stored/0.4.0-ids/clients.json'
+import stored from './stored/0.4.0-ids/clients.json' with { type: 'json' }
 
 // stored/0.4.0-ids/ holds history and idempotency ids written by 0.4.0: a SQLite file, and a Redis
 // dump with the keys of a default engine and of a sharded engine with a prefix. clients.json has
@@ -23,7 +23,7 @@ interface StoredTopic {
   readonly ids: ReadonlyArray<string | string[] | undefined>
 }
 
-const FOLDER = join(__dirname, 'stored/0.4.0-ids')
+const FOLDER = join(import.meta.dirname, 'stored/0.4.0-ids')
 const WEEK = 7 * 24 * 60 * 60_000
 const keep = { messages: 100, ms: WEEK }
 const numbered = (count: number, fields = {}): Message[] =>

@@ -10,7 +10,7 @@ import { connectAdmin } from '../helpers/redis-clients.ts'
 import {
   ageRedis, follow, next, shiftRedisTimes, startFollowing, type Message
 } from './stored-helpers.ts'
-import stored from './stored/0.5.0-ids-2/clients.json'
+import stored from './stored/0.5.0-ids-2/clients.json' with { type: 'json' }
 
 // stored/0.5.0-ids-2/dump.rdb is a Redis that 0.5.0 has written with the prefix `{shop}:`. It has
 // ids of format 2, a stream in a spare key (`posts:newest`), and relinked entries (`relinked`).
@@ -24,7 +24,7 @@ const shift = (position: string): string => shiftRedisTimes(position, AGE_MS)
 
 void t.test('a Redis with ids of format 2', { skip: skipWithout('redis-server') }, async (t) => {
   const { port } = await startBroker(t, REDIS, (folder) =>
-    copyFile(join(__dirname, 'stored/0.5.0-ids-2/dump.rdb'), join(folder, 'dump.rdb')))
+    copyFile(join(import.meta.dirname, 'stored/0.5.0-ids-2/dump.rdb'), join(folder, 'dump.rdb')))
   const admin = await connectAdmin(t, port)
   await ageRedis(admin, stored.ttls, AGE_MS)
   // Otherwise format 1 would answer for format 2.

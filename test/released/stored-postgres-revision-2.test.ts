@@ -5,12 +5,12 @@ import { skipWithout } from '../helpers/browser.ts'
 import { createPool, startPostgres, type PostgresServer } from '../helpers/postgres.ts'
 import { checkPostgres, toKeptTopic } from './stored-checks.ts'
 import { agePostgres, follow, next, startFollowing } from './stored-helpers.ts'
-import stored from './stored/0.6.0/clients.json'
+import stored from './stored/0.6.0/clients.json' with { type: 'json' }
 import { REDUCED, TOPICS } from './stored/0.6.0/topics.ts'
 
 // stored/0.6.0 has PostgreSQL's format 1, revision 2. Redis and SQLite have the formats of 0.5.0.
 
-const DUMP = join(__dirname, 'stored/0.6.0/dump.sql')
+const DUMP = join(import.meta.dirname, 'stored/0.6.0/dump.sql')
 
 void t.test('the PostgreSQL schema of 0.6.0', { skip: skipWithout('postgres') }, async (t) => {
   await checkPostgres(t, await restore(t), TOPICS, stored.positions, stored.encoded)

@@ -6,7 +6,7 @@ import { topic } from '../../src/index.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { createPool, startPostgres, type PostgresServer } from '../helpers/postgres.ts'
 import { agePostgres, follow, next, startFollowing, type Message } from './stored-helpers.ts'
-import stored from './stored/0.5.0-postgres/clients.json'
+import stored from './stored/0.5.0-postgres/clients.json' with { type: 'json' }
 
 // stored/0.5.0-postgres/dump.sql is a pg_dump of schema format 1, revision 1, written by 0.5.0. It
 // has the history and ids of one topic, and two broadcasts of transactions that are still pending.
@@ -83,6 +83,7 @@ for (const isMigrated of [false, true]) {
 
 /** Loads the dump, and shifts all times in it by its age, so that nothing has expired. */
 async function restore (postgres: PostgresServer): Promise<void> {
-  await postgres.query(await readFile(join(__dirname, 'stored/0.5.0-postgres/dump.sql'), 'utf8'))
+  const dump = join(import.meta.dirname, 'stored/0.5.0-postgres/dump.sql')
+  await postgres.query(await readFile(dump, 'utf8'))
   await agePostgres(postgres, stored.savedAt)
 }

@@ -17,7 +17,7 @@ const codec = { opcode: 'binary', encode: serialize, decode: deserialize } as co
 
 void t.test('opens the tables of writeOnce', { skip: skipWithout('postgres') }, async (t) => {
   const postgres = await startPostgres(t)
-  const dump = join(__dirname, 'stored/write-once-1/dump.sql')
+  const dump = join(import.meta.dirname, 'stored/write-once-1/dump.sql')
   await postgres.run('psql', '--set=ON_ERROR_STOP=1', `--file=${dump}`)
   const pool = createPool(t, postgres.port)
   await pool.query(writeOnceSchema())

@@ -193,7 +193,8 @@ async function checkSqliteFaults (t: Test, runtime: string, args: string[]): Pro
 function installPackage (): string {
   const folder = mkdtempSync(join(tmpdir(), 'fastify-websock-runtimes-'))
   const [{ filename }] = JSON.parse(runNpm(
-    join(__dirname, '../..'), 'pack', '--json', '--ignore-scripts', '--pack-destination', folder
+    join(import.meta.dirname, '../..'),
+    'pack', '--json', '--ignore-scripts', '--pack-destination', folder
   ))
   writeFileSync(join(folder, 'package.json'), '{ "private": true }')
   const peers = CAMPAIGN
@@ -201,7 +202,7 @@ function installPackage (): string {
     : ['fastify', 'typebox'].map((name) => `${name}@${lockedVersionOf(name)}`)
   runNpm(folder, 'install', '--no-audit', '--no-fund', `./${filename}`, ...peers)
   for (const name of ['server.mjs', 'sqlite-faults.mjs']) {
-    copyFileSync(join(__dirname, name), join(folder, name))
+    copyFileSync(join(import.meta.dirname, name), join(folder, name))
   }
   return folder
 }

@@ -1,6 +1,6 @@
 // Needs its own process: it loads the plugin again, and fakes the timers of every app.
 // `ws.closeAt` under the fake timers of node:test, whose `tick` moves `Date` before any timer runs.
-import Module from 'node:module'
+import Module, { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { mock } from 'node:test'
 import timers from 'node:timers'
@@ -9,9 +9,11 @@ import Fastify from 'fastify'
 import t, { type Test } from 'tap'
 import websock from '../../src/index.ts'
 import { connect } from '../../src/testing/index.ts'
+import { loadBuilt } from '../helpers/built.ts'
 import type { Handler } from '../helpers/server.ts'
 import { turns } from '../helpers/until.ts'
 
+const require = createRequire(import.meta.url)
 const MINUTE_MS = 60_000
 const PATIENT = { timeoutMs: 20_000 }
 
@@ -37,17 +39,13 @@ async function start (t: Test, websocketHandler: Handler, plugin = websock) {
   return { app, client: await connect(app, '/', PATIENT) }
 }
 
-/** Loads the plugin now, as an app with @fastify/autoload does when a test builds it. */
+/** Loads the built plugin now, as an app with @fastify/autoload does when a test builds it. */
 function loadPluginAgain (): typeof websock {
-  forgetModules('src')
-  return require('../../src/index.ts').default
-}
-
-function forgetModules (folder: string): void {
-  const prefix = join(__dirname, '../..', folder)
+  const prefix = join(import.meta.dirname, '../../dist')
   for (const path of Object.keys(require.cache)) {
     if (path.startsWith(prefix)) Reflect.deleteProperty(require.cache, path)
   }
+  return loadBuilt('fastify-websock')
 }
 
 for (const [when, load] of Object.entries({ before: () => websock, after: loadPluginAgain })) {
@@ -173,32 +171,31 @@ const MODULE_MOCKS = {
 
 for (const [title, exports] of Object.entries(MODULE_MOCKS)) {
   void t.test(`closeAt works if a mock of node:timers ${title}`, async (t) => {
-    await assertCloseAtWorks(t, loadBuiltPluginWith({ 'node:timers': exports }))
+    await assertCloseAtWorks(t, loadPluginWith({ 'node:timers': exports }))
   })
 }
 
 void t.test('connections run under an automatic mock of node:timers', async (t) => {
   // As in Jest, the mock has the name of the function that it replaces.
   const timersMock = { setImmediate: mock.fn(function setImmediate () {}) }
-  await assertTakesTurns(t, loadBuiltPluginWith({ 'node:timers': timersMock }))
+  await assertTakesTurns(t, loadPluginWith({ 'node:timers': timersMock }))
 })
 
 void t.test('connections run if both modules of timers are mocked', async (t) => {
-  await assertTakesTurns(t, loadBuiltPluginWith({
+  await assertTakesTurns(t, loadPluginWith({
     'node:timers': {},
     'node:timers/promises': { setTimeout: delay, setImmediate: nextTurn }
   }))
 })
 
-/** Replaces modules, as `jest.mock` does. Only the build treats `__esModule` as tsc does. */
-function loadBuiltPluginWith (mocks: Record<string, object>): typeof websock {
-  forgetModules('dist')
+/** Replaces modules, as `jest.mock` does. */
+function loadPluginWith (mocks: Record<string, object>): typeof websock {
   const { require: load } = Module.prototype
   mock.method(Module.prototype, 'require', function (this: Module, id: string) {
     return mocks[id] ?? load.call(this, id)
   })
   try {
-    return require('../../dist/entry.js')
+    return loadPluginAgain()
   } finally {
     mock.reset()
   }

@@ -3,6 +3,7 @@
 import zlib from 'node:zlib'
 import t, { type Test } from 'tap'
 import { createProcedure, type WebsockOptions } from '../../src/index.ts'
+import { captureBuiltin } from '../helpers/builtins.ts'
 import { compressed } from '../helpers/compressed.ts'
 import { connectManually } from '../helpers/manual-link.ts'
 import { MIB, retainedBy } from '../helpers/memory.ts'
@@ -48,7 +49,7 @@ async function closingEntry (logs: LogLine[]): Promise<LogLine> {
 function watchInflation (t: Test): { bytes: number } {
   const inflated = { bytes: 0 }
   const original = zlib.inflateRawSync
-  t.capture(zlib, 'inflateRawSync', (data: Buffer, options: zlib.ZlibOptions) => {
+  captureBuiltin(t, zlib, 'inflateRawSync', (data: Buffer, options: zlib.ZlibOptions) => {
     const result = original(data, options)
     inflated.bytes += (options.info === true ? result.buffer as never as Buffer : result).length
     return result

@@ -4,10 +4,10 @@ import t from 'tap'
 import ts from 'typescript'
 
 // These tests read the built declarations, which are what a user's editor reads.
-const root = resolve(__dirname, '../..')
+const root = resolve(import.meta.dirname, '../..')
 const dist = join(root, 'dist')
 
-const SAMPLE_PATH = join(__dirname, 'hover-sample.ts')
+const SAMPLE_PATH = join(import.meta.dirname, 'hover-sample.ts')
 const SAMPLE = `
 import Fastify from 'fastify'
 import { defineWebsocketRoute, topic, typed } from 'fastify-websock'

@@ -4,7 +4,7 @@ import ts from 'typescript'
 import { compile } from '../helpers/typescript.ts'
 
 // These tests read the built declarations, which are what a user's editor reads.
-const dist = resolve(__dirname, '../../dist')
+const dist = resolve(import.meta.dirname, '../../dist')
 const OPTIONS: ts.CompilerOptions = {
   module: ts.ModuleKind.ESNext,
   moduleResolution: ts.ModuleResolutionKind.Bundler,
@@ -20,7 +20,7 @@ const OPTIONS: ts.CompilerOptions = {
 
 // ── Editors
 
-const SERVER_PATH = join(__dirname, 'sample-server.ts')
+const SERVER_PATH = join(import.meta.dirname, 'sample-server.ts')
 const SERVER = `
 import { createProcedure, defineWebsocketRoute } from 'fastify-websock'
 
@@ -34,7 +34,7 @@ export const route = defineWebsocketRoute({
 })
 export const empty = defineWebsocketRoute({ websocketHandler: { /* here */ } })
 `
-const CLIENT_PATH = join(__dirname, 'sample-client.ts')
+const CLIENT_PATH = join(import.meta.dirname, 'sample-client.ts')
 const CLIENT = `
 import type { ContractOf } from 'fastify-websock'
 import { connect, createApi, joinRoom } from 'fastify-websock/client'
@@ -90,7 +90,7 @@ export const caller = createCaller(procedures, { server: Fastify(), state: { use
 `
 
 void t.test("an app's exports can be declared with the package's public types", async (t) => {
-  const path = join(__dirname, 'sample-exports.ts')
+  const path = join(import.meta.dirname, 'sample-exports.ts')
   const options = { ...OPTIONS, noEmit: false, declaration: true, emitDeclarationOnly: true }
   const { program } = compile([], options, new Map([[path, EXPORTS]]))
   let declarations = ''
@@ -117,7 +117,7 @@ void t.test('instantiations grow linearly from 10 to 300 procedures', async (t) 
 function countInstantiations (sizes: readonly number[]): number[] {
   // The first app pays for what the libraries' types cost once.
   const apps = new Map([10, ...sizes].map((size, index) =>
-    [join(__dirname, `sample-app-${index}.ts`), buildApp(size)]))
+    [join(import.meta.dirname, `sample-app-${index}.ts`), buildApp(size)]))
   const { program, errorsOf } = compile([], OPTIONS, apps)
   const costs = [...apps.keys()].map((path) => {
     const before = program.getInstantiationCount()
@@ -171,7 +171,7 @@ function createService (texts: ReadonlyMap<string, string>): ts.LanguageService 
       const text = read(path)
       return text === undefined ? undefined : ts.ScriptSnapshot.fromString(text)
     },
-    getCurrentDirectory: () => __dirname,
+    getCurrentDirectory: () => import.meta.dirname,
     getCompilationSettings: () => OPTIONS,
     getDefaultLibFileName: ts.getDefaultLibFilePath,
     fileExists: (path) => texts.has(path) || ts.sys.fileExists(path),

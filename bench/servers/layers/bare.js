@@ -4,8 +4,8 @@ const http = require('node:http')
 const net = require('node:net')
 const {
   buildFrame, FIRST_BYTES, writeHeader
-} = require('../../../dist/server/protocol/frame-header')
-const { FrameParser } = require('../../../dist/server/protocol/frame-parser')
+} = require('../../../src/server/protocol/frame-header.ts')
+const { FrameParser } = require('../../../src/server/protocol/frame-parser.ts')
 const { listen } = require('../app/app')
 const { JOINED, Responder } = require('./respond')
 

@@ -2,20 +2,22 @@ import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { FastifyPluginAsync } from 'fastify'
 
-/** `npm run build:example` bundles web/ into this folder, next to the compiled server. */
-const BUNDLE_FOLDER = join(__dirname, '..', 'public')
+const KANBAN = join(import.meta.dirname, '..')
+const STYLES = ['base', 'layout', 'board', 'dialog'].map((name) => `styles/${name}.css`)
 
 const FILES = [
-  { url: '/kanban', name: 'index.html', type: 'text/html' },
-  { url: '/kanban/main.js', name: 'main.js', type: 'text/javascript' },
-  { url: '/kanban/style.css', name: 'style.css', type: 'text/css' }
+  { url: '/kanban', path: 'web/index.html', type: 'text/html' },
+  // `npm run build` bundles web/main.tsx into this file.
+  { url: '/kanban/main.js', path: 'dist/main.js', type: 'text/javascript' },
+  ...['style.css', ...STYLES]
+    .map((name) => ({ url: `/kanban/${name}`, path: `web/${name}`, type: 'text/css' }))
 ]
 
 /** Serves the React app. */
 export const pageRoutes: FastifyPluginAsync = async (app) => {
-  for (const { url, name, type } of FILES) {
+  for (const { url, path, type } of FILES) {
     app.get(url, async (_request, reply) => {
-      const content = await readFile(join(BUNDLE_FOLDER, name))
+      const content = await readFile(join(KANBAN, path))
       return reply
         .header('content-security-policy', "default-src 'self'")
         .header('x-content-type-options', 'nosniff')

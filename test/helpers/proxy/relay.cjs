@@ -6,7 +6,7 @@ const { join } = require('node:path')
 const { workerData: { channel, isAnswered } } = require('node:worker_threads')
 
 const child = fork(join(__dirname, 'main.ts'), {
-  execArgv: ['--require', join(__dirname, '../transpile.cjs')],
+  execArgv: [],
   stdio: ['ignore', 'ignore', 'inherit', 'ipc']
 })
 child.on('message', answer)

@@ -47,7 +47,7 @@ export function callProxyProcess (command: Command): unknown {
 function startRelay (): Relay {
   const { port1, port2 } = new MessageChannel()
   const isAnswered = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT))
-  new Worker(join(__dirname, 'relay.cjs'), {
+  new Worker(join(import.meta.dirname, 'relay.cjs'), {
     workerData: { channel: port2, isAnswered }, transferList: [port2], execArgv: [], env: {}
   }).unref()
   return { channel: port1, isAnswered }

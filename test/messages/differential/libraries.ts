@@ -1,5 +1,5 @@
 import { Type, TypeBoxValidatorCompiler, type TSchema } from '@fastify/type-provider-typebox'
-import Ajv from 'ajv'
+import { Ajv } from 'ajv'
 import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
 import * as v from 'valibot'
 import { z } from 'zod'

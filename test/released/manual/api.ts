@@ -1,3 +1,4 @@
+import { loadBuilt } from '../../helpers/built.ts'
 import type { Sandbox } from './sandbox.ts'
 
 const CARD = { id: 'c1', title: 'Tea', version: 1 }
@@ -7,7 +8,7 @@ const CARD = { id: 'c1', title: 'Tea', version: 1 }
  * `client` and `api` for them.
  */
 export async function serveApi (sandbox: Sandbox): Promise<void> {
-  const { createProcedure, typed } = require('fastify-websock')
+  const { createProcedure, typed } = loadBuilt('fastify-websock')
   const procedure = createProcedure()
   const streamOf = (...messages: unknown[]): object =>
     procedure.stream({ async * handler () { yield * messages } })
@@ -44,5 +45,5 @@ export async function serveApi (sandbox: Sandbox): Promise<void> {
 
   const client = sandbox.connect('ws://localhost/')
   sandbox.declared['client'] = client
-  sandbox.declared['api'] = require('fastify-websock/client').createApi(client)
+  sandbox.declared['api'] = loadBuilt('fastify-websock/client').createApi(client)
 }

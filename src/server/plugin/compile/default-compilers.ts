@@ -1,3 +1,4 @@
+import { createRequire } from 'node:module'
 import type AjvCompiler from '@fastify/ajv-compiler'
 import type SerializerCompiler from '@fastify/fast-json-stringify-compiler'
 
@@ -6,6 +7,9 @@ import type SerializerCompiler from '@fastify/fast-json-stringify-compiler'
  * a `compilersFactory`. They are loaded here when a schema needs them. That happens at startup,
  * except for the few checks and serializers that are themselves compiled on first use.
  */
+
+// The build removes this line, so that an app's bundler follows the calls.
+const require = createRequire(import.meta.url)
 
 export type AjvPool = ReturnType<typeof AjvCompiler>
 

@@ -1,7 +1,5 @@
-'use strict'
-
-const { readFileSync } = require('node:fs')
-const { dirname } = require('node:path')
+import { readFileSync } from 'node:fs'
+import { dirname } from 'node:path'
 
 /** Larger groups save little more, and leave cores idle at the end of a run. */
 const MAX_GROUP_SIZE = 16
@@ -19,7 +17,7 @@ const NEEDS_OWN_PROCESS = [
  * Splits test files into `groups`, each from one folder, and those that run `alone`. Loading tap,
  * Fastify and `src/` takes longer than most test files, and a group does it once.
  */
-function groupTests (files) {
+export function groupTests (files: readonly string[]): { groups: string[][], alone: string[] } {
   const alone = files.filter(needsOwnProcess)
   const sharing = files.filter((file) => !alone.includes(file))
   const folders = [...new Set(sharing.map(dirname))]
@@ -28,15 +26,13 @@ function groupTests (files) {
   return { groups, alone }
 }
 
-function needsOwnProcess (file) {
+function needsOwnProcess (file: string): boolean {
   const text = readFileSync(file, 'utf8')
   return NEEDS_OWN_PROCESS.some((pattern) => pattern.test(text))
 }
 
-function splitEvenly (files) {
+function splitEvenly (files: readonly string[]): string[][] {
   const count = Math.ceil(files.length / MAX_GROUP_SIZE)
   const size = Math.ceil(files.length / count)
   return Array.from({ length: count }, (_, index) => files.slice(index * size, (index + 1) * size))
 }
-
-module.exports = { groupTests }
