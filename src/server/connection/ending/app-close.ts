@@ -13,6 +13,7 @@ export interface AppCloseOwner extends ConnectionCore, Pick<AsyncContext, 'enter
   state: unknown
   readonly termination: Termination
   readonly tasks: { readonly hasAborted: boolean }
+  readonly membership: { releaseRevoker (): void }
   readonly getLog: Log
   readonly delivered: number
   readonly isChecking: boolean
@@ -22,7 +23,6 @@ export interface AppCloseOwner extends ConnectionCore, Pick<AsyncContext, 'enter
   readonly resultDelay: Promise<void> | undefined
   send (messages: unknown): boolean
   release (): void
-  releaseRevoker (): void
   reportAndFail (error: unknown, by: string): void
 }
 
@@ -205,7 +205,7 @@ export class AppClose {
     const connection = this.#connection
     const close = (): void => this.close(frame.code, frame.reason)
     this.reject('unhandled')
-    connection.releaseRevoker()
+    connection.membership.releaseRevoker()
     if (connection.ending) connection.io.loop.atEndOfTick({ endTick: close })
     else this.kick(frame)
     connection.release()

@@ -11,7 +11,7 @@ export type DepartureOwner = ConnectionCore & ObservedConnection & {
   readonly hasState: boolean
   readonly getLog: Log
   readonly rejects: Rejects
-  releaseRevoker (): void
+  readonly membership: { releaseRevoker (): void }
 }
 
 /**
@@ -68,7 +68,7 @@ export class Departure {
     if (this.#isSettled) return
     this.#isSettled = true
     this.#resolveSettled?.()
-    this.#connection.releaseRevoker()
+    this.#connection.membership.releaseRevoker()
     const { route: { topics }, id, telemetry } = this.#connection
     // No reply can follow, and the socket may wait minutes for the client's close frame.
     telemetry.requests.endUnfinished(id)

@@ -11,7 +11,7 @@ export interface EndingConnection extends Pick<AsyncContext, 'enter'> {
   readonly runsWrite: boolean
   readonly hasMutation: boolean
   readonly hasRunningTasks: boolean
-  notify (message: SystemMessage): boolean
+  notify (message: SystemMessage): unknown
   release (): void
   endInput (): void
   endTimers (): void

@@ -5,7 +5,7 @@ import { PresenceEntries, type PresenceEntriesOwner } from './presence-entries.t
 import { Scope } from './scope.ts'
 import { Subscriptions, type SubscriptionCount } from './subscriptions.ts'
 
-export type ScopesOwner = PresenceEntriesOwner & TopicMember
+export type ScopesOwner = PresenceEntriesOwner
 
 /**
  * The scopes of one connection, and the tables of what they hold. Each table is created on first
@@ -16,12 +16,15 @@ export class Scopes implements SubscriptionCount {
   readonly own = new Scope()
   subscriptionCount = 0
   readonly #connection: ScopesOwner
+  readonly #subscriber: TopicMember
   #subscriptions: Subscriptions | undefined
   #cursors: Cursors | undefined
   #entries: PresenceEntries | undefined
 
-  constructor (connection: ScopesOwner) {
+  /** `subscriber` receives the broadcasts of the topics that `ws` holds. */
+  constructor (connection: ScopesOwner, subscriber: TopicMember) {
     this.#connection = connection
+    this.#subscriber = subscriber
   }
 
   get cursors (): Cursors { return (this.#cursors ??= new Cursors(this.#connection)) }
@@ -30,7 +33,7 @@ export class Scopes implements SubscriptionCount {
   }
 
   get subscriptions (): Subscriptions {
-    this.#subscriptions ??= new Subscriptions(this.#connection, this.#connection, this)
+    this.#subscriptions ??= new Subscriptions(this.#connection, this.#subscriber, this)
     return this.#subscriptions
   }
 

@@ -4,42 +4,60 @@ import { FIXED_WAIT } from '../../scheduling/broker-timeout.ts'
 import { copyString } from '../../values/bytes.ts'
 import { FST_WEBSOCK_KEPT_TOPIC, FST_WEBSOCK_LIMIT_REACHED } from '../../errors.ts'
 import { ignoreRejection } from '../../foreign-value.ts'
+import type { SystemMessage } from '../../handler/events.ts'
+import type { Closing } from '../../handler/ref.ts'
+import type { CloseFrame } from '../../handler/result.ts'
 import type { AppendOptions } from '../../handler/topic-context.ts'
 import { isKeptTopic, type Followed, type KeptTopic } from '../../handler/topic.ts'
 import { resolveOptions } from '../../options/check.ts'
 import { FOLLOW_OPTIONS } from '../../options/options.ts'
-import type { Cursor } from '../ports.ts'
+import type { AskLimits } from '../../questions.ts'
+import type { PreparedMessage } from '../../transport/prepared-message.ts'
+import type { Calls, Rejects } from '../calls.ts'
+import type { Cursor, MessageGroup, TopicMember } from '../ports.ts'
 import type { DeferredSends } from '../deferred-sends.ts'
+import type { ConnectionItem } from '../mailbox/dispatch.ts'
+import type { PendingQuestions } from '../pending-questions.ts'
 import { Scopes, type ScopesOwner } from '../scopes/scopes.ts'
 import type { SpinGuard } from '../spin-guard.ts'
+import { isTemporary, MESSAGES_MISSED, Revoker, type RevokerOwner } from './revoker.ts'
 
-export interface MembershipOwner extends ScopesOwner {
+export type MembershipOwner = ScopesOwner & RevokerOwner & {
   readonly deferredSends: DeferredSends
+  readonly pendingSends: DeferredSends | undefined
+  readonly startedCalls: Calls | undefined
+  readonly questions: PendingQuestions
   readonly spinGuard: SpinGuard
   readonly isStopping: boolean
+  readonly rejects: Rejects
+  readonly termination: { readonly isSettled: boolean, replace (): Closing }
+  readonly appClose: { kick (frame: CloseFrame): void }
+  offerItem (item: ConnectionItem): boolean
+  notify (message: SystemMessage): ConnectionItem | undefined
+  drained (): Promise<boolean>
   fail (error: unknown, code: number, reason?: string): void
-  revokeCalls (topic: string): void
-  withdrawTopic (topic: string): void
 }
 
 /** The result of `ws.follow` on a connection that is closing. */
 const notFollowing = (): Followed => ({ recovered: false, position: '' })
 
 /**
- * Implements the methods of `ws` for topics, history and presence. Created on first use.
+ * A connection's part in pub/sub. It implements the methods of `ws` for topics, history and
+ * presence, and is the subscriber that pub/sub delivers to. Created on first use.
  *
  * On a route with procedures, `ws` shares limits and presence entries with the calls: see
  * `scopes/`. On other routes, subscriptions and presence entries go straight to pub/sub.
  */
-export class Membership {
+export class Membership implements TopicMember {
   readonly #connection: MembershipOwner
   #scopes: Scopes | undefined
+  #revoker: Revoker | undefined
 
   constructor (connection: MembershipOwner) {
     this.#connection = connection
   }
 
-  get scopes (): Scopes { return (this.#scopes ??= new Scopes(this.#connection)) }
+  get scopes (): Scopes { return (this.#scopes ??= new Scopes(this.#connection, this)) }
   get #hasCalls (): boolean { return this.#connection.route.hasProcedures }
 
   // ── topics
@@ -49,7 +67,7 @@ export class Membership {
     const { ending, callbackRuns, limits: { maxSubscriptions: max }, route } = this.#connection
     if (ending || this.#connection.isStopping) return
     const topic = copyString(name)
-    if (!this.#hasCalls) route.topics.subscribe(topic, this.#connection, max)
+    if (!this.#hasCalls) route.topics.subscribe(topic, this, max)
     else if (!this.scopes.subscriptions.hold(this.scopes.own, topic)) {
       throw new FST_WEBSOCK_LIMIT_REACHED(max, 'subscriptions', 'maxSubscriptions')
     }
@@ -58,20 +76,34 @@ export class Membership {
 
   /** Also revokes the joins and streams that hold the topic. */
   unsubscribe (topic: string): void {
-    this.#connection.withdrawTopic(topic)
+    this.#connection.pendingSends?.topics.withdraw(topic)
     this.leave(topic)
-    this.#connection.revokeCalls(topic)
+    this.#connection.startedCalls?.revoke(topic)
   }
 
   /** Ends the subscription of `ws`, and leaves those of calls alone. */
   leave (topic: string): void {
     if (this.#hasCalls) this.scopes.subscriptions.find(this.scopes.own, topic)?.release()
-    else this.#connection.route.topics.unsubscribe(topic, this.#connection)
+    else this.#connection.route.topics.unsubscribe(topic, this)
   }
 
   async subscriptionReady (topic: string): Promise<boolean> {
-    const isReady = await this.#connection.route.topics.subscriptionReady(topic, this.#connection)
+    const isReady = await this.#connection.route.topics.subscriptionReady(topic, this)
     return isReady || this.#connection.spinGuard.yieldIfLooping(false)
+  }
+
+  // ── revocations
+
+  /** Implements `ws.revokeOn`. A client that has left may still have messages in the mailbox. */
+  revokeOn (topic: string): void {
+    if (this.#connection.termination.isSettled || this.#connection.rejects === 'unhandled') return
+    this.#revoker ??= new Revoker(this.#connection)
+    this.#revoker.add(topic)
+  }
+
+  /** Called when no further message of the client can be handled. */
+  releaseRevoker (): void {
+    if (this.#revoker !== undefined) this.#connection.route.topics.unsubscribeAll(this.#revoker)
   }
 
   // ── presence
@@ -129,7 +161,7 @@ export class Membership {
         'messages: create it with `topic(name, { keep: { messages, ms } })`')
     }
     const { last } = resolveOptions({ last: lastOption }, FOLLOW_OPTIONS, 'of ws.follow')
-    const cursor = this.scopes.cursors.open(this.scopes.own, topic, this.#connection)
+    const cursor = this.scopes.cursors.open(this.scopes.own, topic, this)
     // The position is often a part of the URL.
     const ownSince = typeof since === 'string' ? copyString(since) : ''
     const position = cursor.find(ownSince, last, FIXED_WAIT)
@@ -162,7 +194,76 @@ export class Membership {
   get isReplaying (): boolean { return this.#scopes?.isReplaying === true }
 
   /** Stops all cursors. Called when the connection starts closing. */
-  end (): void { this.#scopes?.endCursors() }
+  endCursors (): void { this.#scopes?.endCursors() }
+
+  // ── called by pub/sub, whose `Subscriber`, `Follower` and `Addressee` document each member
+
+  get id (): string { return this.#connection.id }
+  get group (): MessageGroup { return this.#connection.route }
+  get requestedAt (): number { return this.#connection.options.requestedAt }
+  get hasHandleGap (): boolean { return this.#connection.route.handler.handleGap !== undefined }
+
+  /** The topic is empty for an info from a ref. */
+  postInfo (input: unknown, topic: string): boolean {
+    const item: ConnectionItem = { callback: 'handleInfo', input, isRelayed: true }
+    const held = this.#connection.pendingSends?.topics
+    if (held?.hasEnded(topic) === true || !this.#connection.offerItem(item)) return false
+    held?.addItem(topic, item)
+    return true
+  }
+
+  notify (message: SystemMessage): boolean {
+    const topic = message.type === 'presence' ? message.info.topic : ''
+    const held = this.#connection.pendingSends?.topics
+    if (held?.hasEnded(topic) === true) return false
+    const item = this.#connection.notify(message)
+    if (item !== undefined) held?.addItem(topic, item)
+    return item !== undefined
+  }
+
+  broadcast (message: PreparedMessage, topic: string): void {
+    const { pendingSends, transport } = this.#connection
+    if (pendingSends?.holdBroadcast(message, topic) !== true) transport.queue.broadcast(message)
+  }
+
+  /** Handles `app.websock.revoke` and `endJoins`, without waiting for the mailbox. */
+  endTopic (topic: string, reason: Error | undefined): void {
+    const held = this.#connection.pendingSends?.topics
+    // The clean end of `endJoins` follows the earlier broadcasts.
+    if (reason !== undefined) held?.withdraw(topic)
+    else if (held?.end(topic) === true) return
+    this.leave(topic)
+  }
+
+  endFollowing (topic: string, reason: Error): void {
+    this.unfollow(topic)
+    if (isTemporary(reason)) this.reconnect()
+  }
+
+  sendIfReady (message: PreparedMessage): boolean {
+    return this.#connection.transport.queue.offer(message)
+  }
+
+  drained (): Promise<boolean> { return this.#connection.drained() }
+
+  /** Handles a gap without `handleGap`: the hooks and `init` then check and load again. */
+  reconnect (): boolean { return this.#connection.termination.shutdown.restart(MESSAGES_MISSED) }
+  /** The next message of a kept topic has expired. That is a gap like any other. */
+  closeForMissedMessages (): void { this.reconnect() }
+  closeSoon (code: number, reason: string): void {
+    this.#connection.appClose.kick({ code, reason })
+  }
+
+  replace (): Closing { return this.#connection.termination.replace() }
+
+  async ask (question: unknown, limits: AskLimits, ref?: string): Promise<unknown> {
+    try {
+      return await this.#connection.questions.ask(question, limits, ref)
+    } catch (error) {
+      await this.#connection.spinGuard.yieldIfLooping(undefined)
+      throw error
+    }
+  }
 }
 
 /** Throws FST_WEBSOCK_KEPT_TOPIC unless the topic has a history. */

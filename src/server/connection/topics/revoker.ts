@@ -4,20 +4,22 @@ import { copyString } from '../../values/bytes.ts'
 import { FST_WEBSOCK_UNSUBSCRIBED } from '../../errors.ts'
 import type { CloseFrame } from '../../handler/result.ts'
 import type { ConnectionCore } from '../core.ts'
-import type { MessageGroup, TopicSubscriber } from '../ports.ts'
+import type { ConnectionOptions, MessageGroup, TopicSubscriber } from '../ports.ts'
 
 export interface RevokerOwner extends ConnectionCore {
-  readonly requestedAt: number
+  readonly options: ConnectionOptions
   readonly termination: { readonly shutdown: { restart (frame: CloseFrame): boolean } }
-  reconnect (): boolean
-  revoke (code: number, reason: string): void
+  readonly appClose: { revoke (frame: CloseFrame): void }
 }
 
 type Revocation = Error & { readonly statusCode: number, readonly code: string }
 
 /** It gets no broadcasts. */
 const GROUP: MessageGroup = { prepareWith: undefined, schemaHash: () => '' }
-const BROKER_AWAY = { code: closeCodes.tryAgainLater, reason: 'broker away' }
+const BROKER_AWAY: CloseFrame = { code: closeCodes.tryAgainLater, reason: 'broker away' }
+const CHECK_AGAIN: CloseFrame = { code: closeCodes.serviceRestart, reason: 'check again' }
+export const MESSAGES_MISSED: CloseFrame =
+  { code: closeCodes.serviceRestart, reason: 'messages missed' }
 const DEFAULT_CODE = new FST_WEBSOCK_UNSUBSCRIBED().code
 
 /** As with a join, a revocation with such a status only has the client checked again. */
@@ -40,18 +42,16 @@ export class Revoker implements TopicSubscriber {
   }
 
   get id (): string { return this.#connection.id }
-  get requestedAt (): number { return this.#connection.requestedAt }
+  get requestedAt (): number { return this.#connection.options.requestedAt }
 
   add (topic: string): void {
     const connection = this.#connection
     const { limits: { maxSubscriptions }, route: { topics } } = connection
     if (topics.isSubscribed(topic, this)) return
     topics.subscribe(copyString(topic), this, maxSubscriptions)
-    if (topics.deafMs >= READY_TIMEOUT_MS) connection.revoke(BROKER_AWAY.code, BROKER_AWAY.reason)
+    if (topics.deafMs >= READY_TIMEOUT_MS) connection.appClose.revoke(BROKER_AWAY)
     // The check may have preceded that revocation, or followed a new login. A new one decides.
-    else if (topics.mayHaveRevoked(topic, this.requestedAt)) {
-      connection.revoke(closeCodes.serviceRestart, 'check again')
-    }
+    else if (topics.mayHaveRevoked(topic, this.requestedAt)) connection.appClose.revoke(CHECK_AGAIN)
   }
 
   endTopic (_topic: string, reason: Error | undefined): void {
@@ -59,14 +59,14 @@ export class Revoker implements TopicSubscriber {
     const { statusCode, code } = reason as Revocation
     const isUsable = code !== DEFAULT_CODE && Buffer.byteLength(code) <= MAX_REASON_BYTES
     const closeCode = isTemporary(reason) ? closeCodes.serviceRestart : 4000 + statusCode
-    this.#connection.revoke(closeCode, isUsable ? code : 'revoked')
+    this.#connection.appClose.revoke({ code: closeCode, reason: isUsable ? code : 'revoked' })
   }
 
-  reconnect (): boolean { return this.#connection.reconnect() }
+  reconnect (): boolean { return this.#connection.termination.shutdown.restart(MESSAGES_MISSED) }
 
   onCutOff (_topic: string, isOverdue: boolean): void {
     const connection = this.#connection
-    if (isOverdue) queueMicrotask(() => connection.revoke(BROKER_AWAY.code, BROKER_AWAY.reason))
+    if (isOverdue) queueMicrotask(() => connection.appClose.revoke(BROKER_AWAY))
     else connection.termination.shutdown.restart(BROKER_AWAY)
   }
 
