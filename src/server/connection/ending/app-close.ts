@@ -4,7 +4,7 @@ import { checkDetail, resolveStop, type CloseFrame, type Stop } from '../../hand
 import type { Log } from '../../logging/log.ts'
 import type { Rejects } from '../calls.ts'
 import type { ConnectionCore } from '../core.ts'
-import type { ConnectionItem } from '../mailbox/dispatch.ts'
+import type { Delivery } from '../mailbox/delivery.ts'
 import { logStop } from '../log.ts'
 import { endings } from './ending.ts'
 import type { Termination } from './termination.ts'
@@ -19,7 +19,7 @@ export interface AppCloseOwner extends ConnectionCore, Pick<AsyncContext, 'enter
   readonly isChecking: boolean
   readonly hasCallbackReadRef: boolean
   readonly isCallbackSending: boolean
-  readonly awaitedItem: ConnectionItem | undefined
+  readonly awaitedDelivery: Delivery | undefined
   readonly resultDelay: Promise<void> | undefined
   send (messages: unknown): boolean
   release (): void
@@ -108,8 +108,8 @@ export class AppClose {
 
   /** Stops waiting for the running callback to return the pending stop. */
   #stopWaiting (): void {
-    const { awaitedItem, io: { loop }, resultDelay } = this.#connection
-    if (isStopOfDrain(this.#pendingStop, awaitedItem?.callback)) return
+    const { awaitedDelivery, io: { loop }, resultDelay } = this.#connection
+    if (isStopOfDrain(this.#pendingStop, awaitedDelivery?.callback)) return
     const apply = (): void => this.#connection.enter(this.applyPendingStop, this, undefined)
     // The stop's messages may acknowledge what the callback has passed to `ws.append`.
     if (resultDelay === undefined) apply()

@@ -3,7 +3,7 @@ import { FST_WEBSOCK_CALLBACK_TIMEOUT } from '../../errors.ts'
 import { ProgressTimeout, SLOW_PEER_MS } from '../../transport/progress.ts'
 import { closeCodes } from '../../../wire/close-codes.ts'
 import type { ConnectionCore } from '../core.ts'
-import type { ConnectionItem } from './dispatch.ts'
+import type { Delivery } from './delivery.ts'
 
 export interface CallbackTimeoutOwner extends ConnectionCore, Pick<AsyncContext, 'enter'> {
   readonly callbackAsks: boolean
@@ -31,8 +31,8 @@ const INPUT_REMEDY = ', while the inputs of its connection\'s running calls were
  */
 export class CallbackTimeout {
   readonly #connection: CallbackTimeoutOwner
-  /** The item whose async callback is running. */
-  #item: ConnectionItem | undefined
+  /** The delivery whose async callback is running. */
+  #delivery: Delivery | undefined
   /** How long that callback has blocked the mailbox. Undefined until a check finds that it does. */
   #blockedMs: number | undefined
   /** Positive while a timer or listener is presumed to send, because it has done so recently. */
@@ -44,17 +44,17 @@ export class CallbackTimeout {
     this.#connection = connection
   }
 
-  /** The item whose async callback is running, unless that is `init`. */
-  get item (): ConnectionItem | undefined { return this.#item }
+  /** The delivery whose async callback is running, unless that is `init`. */
+  get delivery (): Delivery | undefined { return this.#delivery }
 
   /** Called when a callback has returned a promise. */
-  start (item: ConnectionItem): void {
-    if (item.callback !== 'init') this.#item = item
+  start (delivery: Delivery): void {
+    if (delivery.callback !== 'init') this.#delivery = delivery
     else if (!this.#connection.ending) this.#awaitInit()
   }
 
   stop (): void {
-    this.#item = undefined
+    this.#delivery = undefined
     this.#blockedMs = undefined
     if (this.#initTimer !== undefined) this.stopInitTimer()
   }
@@ -90,22 +90,25 @@ export class CallbackTimeout {
   /** `now` is in milliseconds, on a clock that excludes event loop stalls. */
   check (now: number): void {
     const { limits: { callbackTimeoutMs }, mailbox, phase } = this.#connection
-    const item = this.#item
+    const delivery = this.#delivery
     const elapsedMs = now - (this.#checkedAt ?? now)
     this.#checkedAt = now
-    if (item === undefined) this.#otherSenderMs = Math.max(0, this.#otherSenderMs - elapsedMs)
+    if (delivery === undefined) {
+      this.#otherSenderMs = Math.max(0, this.#otherSenderMs - elapsedMs)
+      return
+    }
     // In a shutdown, the time limit of the ending applies instead.
-    if (item === undefined || callbackTimeoutMs === 0 || phase !== 'open') return
-    if (mailbox.length === 0 || this.#waitsForClient(item)) return
+    if (callbackTimeoutMs === 0 || phase !== 'open') return
+    if (mailbox.length === 0 || this.#waitsForClient(delivery)) return
     this.#blockedMs = this.#blockedMs === undefined ? 0 : this.#blockedMs + elapsedMs
-    if (this.#blockedMs >= callbackTimeoutMs) this.#connection.enter(this.#fail, this, item)
+    if (this.#blockedMs >= callbackTimeoutMs) this.#connection.enter(this.#fail, this, delivery)
   }
 
   /**
    * Whether the client decides how long the callback takes. That only pauses the time, because the
    * question or the wait for `drained` may be a task's.
    */
-  #waitsForClient ({ call }: ConnectionItem): boolean {
+  #waitsForClient ({ call }: Delivery): boolean {
     const { callbackAsks, mailbox, transport } = this.#connection
     // A full mailbox pauses reading, so the cancellation of a call would never arrive.
     // A concurrent call may be meant to last, which must not let its client block the infos.
@@ -113,7 +116,7 @@ export class CallbackTimeout {
     return isAwaitedCall || callbackAsks || transport.queue.hasDrainWaiters
   }
 
-  #fail ({ callback, call }: ConnectionItem): void {
+  #fail ({ callback, call }: Delivery): void {
     const connection = this.#connection
     const path = call?.procedure?.path
     const isProcedure = path !== undefined && callback !== 'guard'

@@ -3,23 +3,27 @@ import { copyUnpooled } from '../../values/bytes.ts'
 import { callAndFinally } from '../../foreign-value.ts'
 import type { AnyContext } from '../../handler/context.ts'
 import type { AnyHandler } from '../../handler/handler.ts'
-import type { CALLBACKS, TerminateReason } from '../../lifecycle.ts'
+import type { CALLBACKS } from '../../lifecycle.ts'
 import { copyFrame } from '../../transport/copy-frame.ts'
-import type { CallItem } from '../calls.ts'
+import type { MailboxCall } from '../calls.ts'
 import type { MailboxItem } from './mailbox.ts'
 import type { Result } from '../../handler/result.ts'
 
 type Callback = Exclude<(typeof CALLBACKS)[number], 'handleInvalid' | 'terminate'>
 
-/** An item in a connection's mailbox: the name of a callback and its first argument. */
-export interface ConnectionItem extends MailboxItem, CallItem {
-  callback: Callback
-  /** For a data message, this is its frame until `handleMessage` has decoded it. */
-  input: unknown
+/**
+ * An item in a connection's mailbox: the name of a callback and its first argument.
+ *
+ * An item for the route's `firstCallback` holds a frame, which is decoded in its turn. A message
+ * that a `guard` has accepted gets a new item, for `handleIn`.
+ */
+export interface ConnectionItem extends MailboxItem {
+  readonly callback: Callback
+  readonly input: unknown
   /** For a message of a client that gets receipts: the number of its frame. */
-  frame?: number | undefined
-  /** True for a message that has gone to `handleInvalid`. */
-  isInvalid?: true
+  readonly frame?: number | undefined
+  /** For a call that a `guard` has accepted. */
+  readonly call?: MailboxCall | undefined
   /** True for an info from `publish` or a ref, as opposed to `ws.post` and timers. */
   readonly isRelayed?: boolean
   /** For `init` or a gap: called when its callback has settled. */
@@ -35,23 +39,23 @@ export interface ConnectionItem extends MailboxItem, CallItem {
   onDeliver?: (() => void) | undefined
 }
 
-/** Invokes a handler callback for an item and returns its result. */
-type Dispatch = (item: ConnectionItem, state: unknown, ws: AnyContext) => unknown
+/** Invokes a handler callback and returns its result. */
+type Dispatch<Source> = (source: Source, state: unknown, ws: AnyContext) => unknown
 
-/**
- * A route's dispatch table, with one function per callback. On a route with a `guard`, the same
- * item is dispatched twice in a row, so that nothing runs between the guard and `handleIn`.
- */
-export type DispatchTable = Readonly<Record<Callback | 'handleInvalid', Dispatch>>
+/** The entries for decoded data messages, which `messages/callbacks.ts` builds. */
+export type MessageDispatch = Readonly<
+  Record<'guard' | 'handleIn' | 'handleInvalid', Dispatch<Pick<ConnectionItem, 'call' | 'input'>>>
+>
 
-/** The entries for data messages, which `messages/callbacks.ts` builds. */
-export type MessageDispatch = Pick<DispatchTable, 'guard' | 'handleIn' | 'handleInvalid'>
+/** A route's dispatch table, with one function per callback. */
+export type DispatchTable = MessageDispatch &
+  Readonly<Record<Exclude<Callback, 'guard' | 'handleIn'>, Dispatch<ConnectionItem>>>
 
 /** Builds the dispatch table. `unhandled` is called for an info if there is no `handleInfo`. */
 export function buildDispatchTable (
   handler: AnyHandler, messages: MessageDispatch, unhandled: (ws: AnyContext) => void
 ): DispatchTable {
-  const call = (name: `handle${'Control' | 'Drain' | 'Presence'}`): Dispatch =>
+  const call = (name: `handle${'Control' | 'Drain' | 'Presence'}`): Dispatch<ConnectionItem> =>
     ({ input }, state, ws) => handler[name]?.(input as never, state, ws)
   return {
     ...messages,
@@ -82,11 +86,6 @@ export function copyIfSmallView (data: Buffer): Buffer {
   return data.length * 2 >= data.buffer.byteLength ? data : copyUnpooled(data)
 }
 
-/** Whether a `ws.stop` with this reason means that the item's message was not handled. */
-export function stopFails (item: ConnectionItem, reason: TerminateReason): boolean {
-  return reason.type === 'error' || item.callback === 'guard' || item.isInvalid === true
-}
-
 /** `info` is the info from `publish` or a ref that the connection is handling, if any. */
 export type EncodeMessage = (message: unknown, info: unknown) => OutgoingFrame
 
@@ -110,9 +109,4 @@ export function encodeMessages (
     const mayBeOverwritten = index < messages.length - 1 && frame.data !== message
     return mayBeOverwritten ? copyFrame(frame) : frame
   })
-}
-
-/** Whether an item's callback is the handler of a one-way message or of a mutation. */
-export function isWrite ({ call, callback, isInvalid }: ConnectionItem): boolean {
-  return callback === 'handleIn' && isInvalid !== true && (call?.isMutation ?? true)
 }

@@ -63,5 +63,5 @@ interface DecodedPending {
   readonly decoded: Promise<DecodedNow>
 }
 
-/** What a client has sent. Decoding has no side effects: `inbound.ts` acts on this value. */
+/** What a client has sent. Decoding has no side effects: `handleMessage` acts on this value. */
 export type Decoded = DecodedNow | DecodedPending

@@ -1,37 +1,160 @@
-import type { AnyContext } from '../../handler/context.ts'
-import type { Calls, Rejects } from '../calls.ts'
-import { CompressedFrame } from './compressed-frame.ts'
+import { closeCodes } from '../../../wire/close-codes.ts'
+import { TEXT_PING } from '../../../wire/text-ping.ts'
+import { FST_WEBSOCK_RATE_LIMITED } from '../../errors.ts'
+import type { Log } from '../../logging/log.ts'
+import type { Calls } from '../calls.ts'
 import type { ConnectionCore } from '../core.ts'
-import type { DecodedNow } from './decoded.ts'
-import type { ConnectionItem } from '../mailbox/dispatch.ts'
-import type { Finishing } from '../ending/finishing.ts'
-import { isForLibrary, mayBeControl, type Receiver } from './library-frames.ts'
+import type { PeerLiveness } from '../heartbeat.ts'
+import { logTooLarge } from '../log.ts'
+import { copyIfSmallView } from '../mailbox/dispatch.ts'
+import { CompressedFrame } from './compressed-frame.ts'
+import {
+  countMessages, isForLibrary, MAX_ACK_OR_LEAVE_BYTES, mayBeControl, type Receiver
+} from './library-frames.ts'
+import type { RateLimiter } from './rate-limit.ts'
 import type { Receipts } from './receipts.ts'
 
 /*
- * The two steps of a data message: `queueFrame` when it arrives, and `handleMessage` in its turn.
+ * Takes a frame from the transport to the mailbox: past the rate limit and the receipts, and past
+ * whatever takes a message ahead of its turn. `TransportOwner` documents the parameters.
  */
 
 export interface InboundOwner extends ConnectionCore, Receiver {
-  readonly state: unknown
-  readonly context: AnyContext
   readonly calls: Calls
-  readonly termination: { readonly backlog: { countHeld (): void } }
-  readonly finishing: Finishing | undefined
-  readonly rejects: Rejects
-  readonly isStopping: boolean
+  readonly getLog: Log
+  readonly limiter: RateLimiter | undefined
+  readonly liveness: PeerLiveness
   readonly receipts: Receipts | undefined
-  holdsMessage: boolean
-  isChecking: boolean
-  messageDiscarded (input: unknown, bytes: number): void
+  messagesRead: number
+  messagesUnhandled: number
+  closeIfDue (): boolean
+  fail (error: unknown, code: number, reason?: string): void
 }
+
+export function receiveText (
+  connection: InboundOwner, text: string, bytes: number, deflated: Buffer | undefined
+): void {
+  const { receipts, route, transport } = connection
+  if (receipts?.receive(text, bytes) === true) {
+    // A frame of the receipts has got its refund by now, if any.
+    if (transport.metered) enforceRateLimit(connection, 0, 0)
+    return
+  }
+  if (!passesRateLimit(connection, text, bytes)) return
+  if (bytes === 2 && text === TEXT_PING && route.answersTextPing()) answerTextPing(connection)
+  else receiveMessage(connection, text, bytes, deflated)
+}
+
+export function receiveBinary (
+  connection: InboundOwner, data: Buffer, deflated: Buffer | undefined
+): void {
+  const { mailbox, receipts, route } = connection
+  const bytes = data.length
+  if (receipts?.receive(data, bytes) === true || !passesRateLimit(connection, data, bytes)) return
+  // The input of a call may be a view of its frame.
+  const mayBeRetained = mailbox.busy || route.hasProcedures
+  receiveMessage(connection, mayBeRetained ? copyIfSmallView(data) : data, bytes, deflated)
+}
+
+export function receiveControl (
+  connection: InboundOwner, opcode: 'ping' | 'pong', data: Buffer
+): void {
+  if (connection.route.handler.handleControl === undefined) return
+  connection.closeIfDue()
+  const input = { opcode, data: copyIfSmallView(data) }
+  connection.mailbox.post({ callback: 'handleControl', bytes: data.length, input })
+}
+
+/** Counts a message that closing keeps from its callback. `input` has not been validated. */
+export function discardMessage (connection: InboundOwner, input: unknown, bytes: number): void {
+  const { receipts } = connection
+  const count = countMessages(connection, input, bytes)
+  if (receipts?.handsBack === true) receipts.messagesToHandBack += count
+  else connection.messagesUnhandled += count
+}
+
+/** Answers a browser's text ping. No callback sees it, and it does not count as a message. */
+function answerTextPing ({ limiter, liveness, transport }: InboundOwner): void {
+  // Our client sends one before its first request, which must not make that exceed the limit.
+  if (!liveness.pingsByText) limiter?.refund(2)
+  liveness.pingsByText = true
+  transport.queue.pong(TEXT_PING)
+}
+
+function receiveMessage (
+  connection: InboundOwner, frame: string | Buffer, bytes: number, deflated: Buffer | undefined
+): void {
+  countMessage(connection)
+  // A backlog may be handled after the deadline, so nothing that is late may become part of it.
+  connection.closeIfDue()
+  queueFrame(connection, frame, bytes, deflated)
+}
+
+function countMessage (connection: InboundOwner): void {
+  connection.messagesRead++
+  connection.telemetry.messagesReceived++
+}
+
+// ── the rate limit
+
+/** Applies the rate limit to frames that the transport has just read. */
+export function applyRateLimit (
+  connection: InboundOwner, frames: number, bytes: number, isMessage: boolean
+): void {
+  const { limiter, receipts, route, transport } = connection
+  receipts?.meter(bytes)
+  // An `$ack`, a request for a receipt and the response to the server's close frame are exempt.
+  const mayBeSignal = isMessage && (route.hasProcedures || receipts !== undefined)
+  if (bytes <= MAX_ACK_OR_LEAVE_BYTES && (mayBeSignal || transport.isHalfClosed)) {
+    limiter?.consumeRefundable(1, bytes)
+  } else if (receipts?.mayBeToken === true && (isMessage || frames === 0)) {
+    // So is the token for a renewal, which may arrive in several reads.
+    limiter?.consumeRefundable(frames, bytes)
+  } else enforceRateLimit(connection, frames, bytes)
+}
+
+function enforceRateLimit (connection: InboundOwner, frames: number, bytes: number): void {
+  const { limiter, receipts, route, transport } = connection
+  const verdict = limiter?.consume(frames, bytes)
+  if (verdict === 'wait') transport.hold('rateLimit', true)
+  else if (verdict === 'close') {
+    if (receipts?.rateLimited() === true) logTooLarge(route, connection.getLog, 'rateLimit')
+    // Code 1008 alone tells our client not to reconnect. This reason tells it that it may.
+    connection.fail(new FST_WEBSOCK_RATE_LIMITED(), closeCodes.policyViolation, 'rate limit')
+  }
+}
+
+/**
+ * Enforces a verdict that has waited for the refund of a valid `$ack`. Returns false if the message
+ * was one, or if the limit has closed the connection.
+ */
+function passesRateLimit (
+  connection: InboundOwner, frame: string | Buffer, bytes: number
+): boolean {
+  if (connection.limiter?.isVerdictDue !== true) return true
+  const isAck = takeValidAck(connection, frame, bytes)
+  if (isAck) countMessage(connection)
+  enforceRateLimit(connection, 0, 0)
+  if (isAck) return false
+  if (!connection.mailbox.dropped) return true
+  discardMessage(connection, frame, bytes)
+  return false
+}
+
+/** Applies a frame that holds only a valid `$ack`. Returns false, without effect, for any other. */
+function takeValidAck (connection: InboundOwner, frame: string | Buffer, bytes: number): boolean {
+  const parts = mayBeControl(frame, bytes) ? connection.route.split(frame) : undefined
+  return parts?.length === 1 && connection.calls.takeValidAck(parts[0]?.message)
+}
+
+// ── queueing
 
 /**
  * Queues a received frame in the mailbox. It is decoded only in its turn, unless it may hold
  * several messages, or one that cannot wait: a response to `ws.ask`, or the control message of a
  * call. `deflated` is its payload, if it arrived compressed.
  */
-export function queueFrame (
+function queueFrame (
   connection: InboundOwner, frame: string | Buffer, bytes: number, deflated: Buffer | undefined
 ): void {
   const { askedQuestions: questions, route } = connection
@@ -67,16 +190,8 @@ function compressIfFull (
 }
 
 /** The last message of a batch carries the frame's size, which is in memory until then. */
-function bytesOfPart (part: unknown, parts: readonly unknown[], bytes: number): number {
+export function bytesOfPart (part: unknown, parts: readonly unknown[], bytes: number): number {
   return part === parts.at(-1) ? bytes : 0
-}
-
-/** Applies a frame that holds only a valid `$ack`. Returns false, without effect, for any other. */
-export function takeValidAck (
-  connection: InboundOwner, frame: string | Buffer, bytes: number
-): boolean {
-  const parts = mayBeControl(frame, bytes) ? connection.route.split(frame) : undefined
-  return parts?.length === 1 && connection.calls.takeValidAck(parts[0]?.message)
 }
 
 function takesControlsEarly ({ mailbox, receipts, route }: InboundOwner): boolean {
@@ -91,97 +206,6 @@ function takeControl (connection: InboundOwner, message: unknown): boolean {
 function post (connection: InboundOwner, input: unknown, bytes: number): void {
   const { mailbox, receipts, route } = connection
   const frame = receipts?.post()
-  if (mailbox.closed) connection.messageDiscarded(input, bytes)
+  if (mailbox.closed) discardMessage(connection, input, bytes)
   else mailbox.post({ callback: route.firstCallback, bytes, input, frame })
-}
-
-/**
- * Whether an item waits if the time slice is used up. Only the client's frames do, because only
- * their source can be paused, and not even those if the infos behind them could overflow.
- */
-export function mayWaitForTurn (
-  { mailbox, route }: InboundOwner, { callback }: ConnectionItem
-): boolean {
-  return (callback === route.firstCallback || callback === 'handleControl') && !mailbox.hasManyInfos
-}
-
-/**
- * Decodes the message in a mailbox item and acts on it. Returns the result of the callback that it
- * calls. If that is a `guard` which accepts the message, the item is then delivered to `handleIn`.
- */
-export function handleMessage (connection: InboundOwner, item: ConnectionItem): unknown {
-  // Failures before the guard runs are attributed to `handleIn`, as on routes without a guard.
-  item.callback = 'handleIn'
-  if (item.input instanceof CompressedFrame) {
-    item.input = unpack(connection, item.input, item)
-    // A batch may be empty.
-    if (item.input === undefined) return undefined
-  }
-  const decoded = connection.route.decode(item.input)
-  return decoded.type === 'pending'
-    ? handleWhenValidated(connection, item, decoded.decoded)
-    : handleDecoded(connection, item, decoded)
-}
-
-/** Returns the first input of a frame, if it has any. The rest of a batch is handled next. */
-function unpack (
-  { mailbox, route }: InboundOwner,
-  compressed: CompressedFrame,
-  { bytes = 0, frame }: ConnectionItem
-): unknown {
-  const [first, ...rest] = compressed.unpack(route)
-  const callback = route.firstCallback
-  const items =
-    rest.map((input) => ({ callback, bytes: bytesOfPart(input, rest, bytes), input, frame }))
-  mailbox.prepend(items)
-  return first
-}
-
-/** Like an async `guard`, async validation holds the mailbox, which keeps the calls in order. */
-async function handleWhenValidated (
-  connection: InboundOwner, item: ConnectionItem, validating: Promise<DecodedNow>
-): Promise<unknown> {
-  connection.holdsMessage = true
-  const decoded = await validating
-  connection.holdsMessage = connection.route.firstCallback === 'guard'
-  // If the server has closed meanwhile, the call is discarded like the queued messages.
-  const { isStopping, mailbox, rejects } = connection
-  const isClosed = mailbox.dropped || rejects !== 'nothing' || isStopping
-  if (isClosed) connection.termination.backlog.countHeld()
-  else if (mayContinue(connection, item)) return handleDecoded(connection, item, decoded)
-  // No receipt may confirm it.
-  item.frame = undefined
-  return undefined
-}
-
-/** A deadline may have taken the frame back. It then waits as if it had never begun. */
-function mayContinue ({ receipts, route }: InboundOwner, item: ConnectionItem): boolean {
-  if (receipts === undefined || item.frame === undefined) return true
-  return receipts.resume({ ...item, callback: route.firstCallback }, item.frame)
-}
-
-function handleDecoded (
-  connection: InboundOwner, item: ConnectionItem, decoded: DecodedNow
-): unknown {
-  const { context, route } = connection
-  switch (decoded.type) {
-    case 'ack':
-    case 'leave':
-      return connection.calls.take(decoded)
-    case 'invalid':
-      if (decoded.header !== undefined) connection.calls.beginInvalid(item, decoded.header)
-      item.input = decoded.problem
-      item.isInvalid = true
-      return route.dispatch.handleInvalid(item, connection.state, context)
-    case 'call':
-      connection.calls.begin(item, decoded)
-      break
-    case 'message':
-      break
-  }
-  connection.finishing?.workStarts()
-  item.input = decoded.message
-  item.callback = route.firstCallback
-  connection.isChecking = item.callback === 'guard' || decoded.type === 'call'
-  return route.dispatch[item.callback](item, connection.state, context)
 }

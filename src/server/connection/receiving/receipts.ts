@@ -14,8 +14,8 @@ export interface ReceiptsOwner extends ConnectionCore {
   /** Whether `init` has succeeded. */
   readonly hasState: boolean
   readonly termination: { readonly departure: { freeSlot (): void, offerSlot (): void } }
+  readonly limiter: { refund (bytes: number): void } | undefined
   messagesUnhandled: number
-  refundMessage (bytes: number): void
   workEnded (): void
 }
 
@@ -171,8 +171,8 @@ export class Receipts {
     return frame <= this.#begun || this.begin(item, frame)
   }
 
-  /** The last callback of an item has ended. */
-  finish ({ bytes }: ConnectionItem, frame: number, hasFailed: boolean): void {
+  /** The last callback of an item has ended. `bytes` is that of the item. */
+  finish (bytes: number | undefined, frame: number, hasFailed: boolean): void {
     // It was taken back, so its guard decides again on the next connection.
     if (frame > this.#begun) {
       if (hasFailed) this.#handover.interrupted = frame
@@ -220,7 +220,7 @@ export class Receipts {
   #receiveSignal (rest: string, bytes: number): void {
     const taker = this.#tokenTaker
     if (taker !== undefined && rest.startsWith(RENEWAL)) {
-      if (this.mayBeToken) this.#connection.refundMessage(this.#meteredBytes)
+      if (this.mayBeToken) this.#connection.limiter?.refund(this.#meteredBytes)
       this.#tokenTaker = undefined
       return taker.takeToken(rest.slice(RENEWAL.length))
     }
@@ -228,7 +228,7 @@ export class Receipts {
     const isGoodbye = isSendableCode(Number(code)) && Buffer.byteLength(reason) <= MAX_REASON_BYTES
     const hasPaused = rest === PAUSED && this.#handover.hasAskedToPause && !this.hasPaused
     const isFree = isGoodbye || hasPaused || (rest === '' && this.#takeFreeRequest())
-    if (isFree) this.#connection.refundMessage(bytes)
+    if (isFree) this.#connection.limiter?.refund(bytes)
     if (this.#handoverState?.hasEnded === true) return
     if (isGoodbye) {
       this.#handover.goodbye = { code: Number(code), reason }
