@@ -30,7 +30,7 @@ export function watchClosingError (connection: Connection): FindFailure {
 
 /** Finds what `rejectOnError` reports: the error that closed the connection, or `terminate`'s. */
 export function findAnyFailure (connection: Connection): ServerFailure | undefined {
-  return findClosingError(connection) ?? connection.termination.failure
+  return findClosingError(connection) ?? connection.closer.failure
 }
 
 function findClosingError ({ endReason }: Connection): ServerFailure | undefined {

@@ -63,6 +63,45 @@ for (const callback of ['init', 'guard', 'handleIn']) {
   }
 }
 
+for (const procedures of [undefined, { ping: procedure.query({ handler: () => 'pong' }) }]) {
+  const route = procedures === undefined ? 'without' : 'with'
+  void t.test(`a stopped client joins no topic, on a route ${route} procedures`, async (t) => {
+    const seen: unknown[] = []
+    const { url } = await startUntyped(t, {
+      schema: { websocket: { receive: typed(), send: typed() } },
+      websocketHandler: {
+        ...procedures && { procedures },
+        handleIn (_message, _state, ws) {
+          const { websock } = ws.server
+          ws.track('room', 'before')
+          ban(ws)
+          ws.subscribe('room')
+          ws.track('room', 'after')
+          seen.push(websock.stats().subscriptions)
+          seen.push(...websock.presence('room').map(({ key }: { key: string }) => key))
+        }
+      }
+    })
+    t.strictSame(await (await connectAndSend(t, url('/'), {})).closed, BANNED)
+    t.strictSame(seen, [0, 'before'])
+  })
+}
+
+void t.test('a join that has stopped adds no presence entry', async (t) => {
+  let entries: unknown
+  const enter = procedure.join({
+    handler (_input, call) {
+      ban(call.ws)
+      call.track('room', 'banned')
+      entries = call.server.websock.presence('room')
+    }
+  })
+  const { peer } = await start(t, { enter })
+  peer.join('enter', 1)
+  t.strictSame(await peer.client.closed, BANNED)
+  t.strictSame(entries, [])
+})
+
 void t.test('terminate receives the state that init returns after the stop', async (t) => {
   const outcome = await outcomeOf(t, {
     init (_args, ws) {

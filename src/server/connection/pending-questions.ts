@@ -55,10 +55,10 @@ export class PendingQuestions {
    * from another node.
    */
   async ask (question: unknown, limits: AskLimits, remoteRef?: string): Promise<unknown> {
-    const { ending, limits: { maxTasks }, mailbox, route, transport } = this.#connection
-    if (ending) this.end()
-    // After a reset, `ending` stays false until the messages that wait for their turn are handled.
-    if (this.#hasEnded || !transport.queue.open) throw this.#getClosedError()
+    const { limits: { maxTasks }, mailbox, route, transport } = this.#connection
+    // After a reset, closing begins only when the messages that wait for their turn are handled.
+    const mayAsk = !this.#hasEnded && this.#connection.mayAcquire('wait') && transport.queue.open
+    if (!mayAsk) throw this.#getClosedError()
     const ref = remoteRef ?? this.#questions.createRef(this.#prefix)
     const message = putRef(question, ref)
     const frame = route.questions.encode(message, ref)

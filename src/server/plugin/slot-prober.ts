@@ -1,5 +1,5 @@
 import type { Connection } from '../connection/connection.ts'
-import { canProbe, isWatched, probe } from '../connection/heartbeat.ts'
+import { canProbe, probe } from '../connection/heartbeat.ts'
 
 /** The most connections that one round pings for each limit. */
 const MAX_PINGED = 100
@@ -35,7 +35,7 @@ export class SlotProber {
     const all = silent.get(undefined)
     for (const connection of this.#connections()) {
       const { liveness, options: { key } } = connection
-      if (!isWatched(connection) || liveness.isProbed || !canProbe(connection)) continue
+      if (!connection.maySend('ping') || liveness.isProbed || !canProbe(connection)) continue
       const group = key === undefined ? undefined : silent.get(key)
       if (all !== undefined) insert(all, connection)
       if (group !== undefined) insert(group, connection)

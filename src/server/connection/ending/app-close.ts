@@ -2,7 +2,6 @@ import { closeCodes } from '../../../wire/close-codes.ts'
 import type { AsyncContext } from '../../scheduling/async-context.ts'
 import { checkDetail, resolveStop, type CloseFrame, type Stop } from '../../handler/result.ts'
 import type { Log } from '../../logging/log.ts'
-import type { Rejects } from '../calls.ts'
 import type { ConnectionCore } from '../core.ts'
 import type { Delivery } from '../mailbox/delivery.ts'
 import { logStop } from '../log.ts'
@@ -11,7 +10,6 @@ import type { Termination } from './termination.ts'
 
 export interface AppCloseOwner extends ConnectionCore, Pick<AsyncContext, 'enter'> {
   state: unknown
-  readonly termination: Termination
   readonly tasks: { readonly hasAborted: boolean }
   readonly membership: { releaseRevoker (): void }
   readonly getLog: Log
@@ -27,14 +25,21 @@ export interface AppCloseOwner extends ConnectionCore, Pick<AsyncContext, 'enter
 }
 
 /** A `ws.stop` that the running callback may still return. */
-export interface PendingStop {
+interface PendingStop {
   readonly result: Stop<unknown>
   /** Whether a task may have called it, so that it must not count as a stop of `handleDrain`. */
   readonly mayBeOfTask: boolean
 }
 
+/** A pending stop that replaces the result of a callback. */
+export interface TakenStop {
+  readonly result: Stop<unknown>
+  /** Whether the callback has not returned it, so that it closes like a stop of a task. */
+  readonly isForgotten: boolean
+}
+
 /** Such a stop rejects no message, so it always counts as the callback's result. */
-export function isStopOfDrain (
+function isStopOfDrain (
   pending: PendingStop | undefined, callback: string | undefined
 ): boolean {
   return callback === 'handleDrain' && pending?.mayBeOfTask === false
@@ -43,31 +48,26 @@ export function isStopOfDrain (
 /** The app's ways to close a connection, which also reject what its client has sent. */
 export class AppClose {
   readonly #connection: AppCloseOwner
-  #rejects: Rejects = 'nothing'
+  readonly #termination: Termination
   #pendingStop: PendingStop | undefined
   /** The value of `delivered` when a kick arrived during a check. */
   #kickedAt = -1
 
-  constructor (connection: AppCloseOwner) {
+  constructor (connection: AppCloseOwner, termination: Termination) {
     this.#connection = connection
+    this.#termination = termination
   }
 
-  get rejects (): Rejects { return this.#rejects }
   /** Whether `ws.stop` has been called, and has yet to close the connection. */
   get isStopping (): boolean { return this.#pendingStop !== undefined }
   /** Whether a kick has interrupted a check. The infos that precede the kick still send. */
   get isCheckKicked (): boolean { return this.#kickedAt === this.#connection.delivered }
 
-  /** Rejects more of the client's work. It closes nothing by itself. */
-  reject (rejects: 'unstarted' | 'unhandled'): void {
-    if (this.#rejects !== 'unhandled') this.#rejects = rejects
-  }
-
   /** Implements `ws.close`. */
   close (code: number, reason: string): void {
-    const { termination } = this.#connection
+    const termination = this.#termination
     this.applyPendingStop()
-    this.reject('unstarted')
+    termination.reject('unstarted')
     if (this.#yieldsToShutdown(code)) return termination.shutdown.closeNow()
     try {
       termination.end(endings.app(checkDetail([code, reason])))
@@ -99,8 +99,8 @@ export class AppClose {
    * `call.ws`. If the callback fails, is a procedure or runs longer, it closes like `ws.close`.
    */
   stop (result: Stop<unknown>): void {
-    const { callbackRuns, io: { loop }, isCallbackSending, mailbox, termination } = this.#connection
-    if (this.isStopping || (mailbox.dropped && !termination.awaitsReplies)) return
+    const { callbackRuns, io: { loop }, isCallbackSending, mailbox } = this.#connection
+    if (this.isStopping || (mailbox.dropped && !this.#termination.awaitsReplies)) return
     this.#pendingStop = { result, mayBeOfTask: !isCallbackSending }
     if (callbackRuns) loop.atEndOfTurn({ endTurn: () => this.#stopWaiting() })
     else this.applyPendingStop()
@@ -117,19 +117,23 @@ export class AppClose {
     else void resultDelay.then(() => loop.atEndOfTurn({ endTurn: apply }))
   }
 
-  /** Removes and returns the pending stop, which then replaces the result of its callback. */
-  takePendingStop (): PendingStop | undefined {
+  /** Removes and returns the pending stop, when a callback has returned its result. */
+  takePendingStop (callback: string, returned: unknown): TakenStop | undefined {
     const pending = this.#pendingStop
+    if (pending === undefined) return undefined
     this.#pendingStop = undefined
-    return pending
+    const isForgotten = pending.result !== returned && !isStopOfDrain(pending, callback)
+    if (isForgotten) this.#termination.reject('unstarted')
+    return { result: pending.result, isForgotten }
   }
 
   /** Closes for a stop that is not part of a result, if there is one. */
   applyPendingStop (): void {
-    const result = this.takePendingStop()?.result
+    const result = this.#pendingStop?.result
     if (result === undefined) return
     const connection = this.#connection
-    this.reject('unstarted')
+    this.#pendingStop = undefined
+    this.#termination.reject('unstarted')
     try {
       const stopped = resolveStop(result)
       if (result.hasState) connection.state = result.state
@@ -142,7 +146,9 @@ export class AppClose {
 
   /** Closes for a stop. `callback` has returned it, and is undefined if none has. */
   applyStop (stopped: ReturnType<typeof resolveStop>, callback: string | undefined): void {
-    const { ending, getLog, limits, mailbox, termination } = this.#connection
+    const { getLog, limits, mailbox } = this.#connection
+    const termination = this.#termination
+    const wasEnding = termination.ending
     const { reason, frame } = stopped
     if (reason.type === 'normal') {
       const canFinishMessages = limits.shutdownMessages === 'finish' && !mailbox.closed
@@ -155,7 +161,7 @@ export class AppClose {
       if (mayEndTask && this.#yieldsToShutdown(frame.code)) return termination.shutdown.closeNow()
     }
     termination.end(stopped)
-    if (!ending && reason.type === 'error') logStop(getLog, reason.error, frame.code)
+    if (!wasEnding && reason.type === 'error') logStop(getLog, reason.error, frame.code)
   }
 
   // ── kicks
@@ -170,13 +176,14 @@ export class AppClose {
    * From outside, it only limits the backlog of a client that has left.
    */
   kick (frame: CloseFrame): void {
-    const { callbackRuns, delivered, isChecking, mailbox, termination } = this.#connection
+    const { callbackRuns, delivered, isChecking, mailbox } = this.#connection
+    const termination = this.#termination
     if (termination.ending && !termination.awaitsReplies) {
       termination.limitBacklog()
       if (this.#mayKickItself) this.close(frame.code, frame.reason)
       return
     }
-    this.reject('unstarted')
+    termination.reject('unstarted')
     if (isChecking && callbackRuns) this.#kickedAt = delivered
     if (!termination.hasCause) mailbox.seal()
     termination.endSoon(endings.app(frame), () => this.#handleLastInfos())
@@ -201,12 +208,13 @@ export class AppClose {
    * is dropped too. `terminate` runs at the end of the tick, outside the caller.
    */
   revoke (frame: CloseFrame): void {
-    if (this.#rejects === 'unhandled') return
+    const termination = this.#termination
+    if (termination.rejects === 'unhandled') return
     const connection = this.#connection
     const close = (): void => this.close(frame.code, frame.reason)
-    this.reject('unhandled')
+    termination.reject('unhandled')
     connection.membership.releaseRevoker()
-    if (connection.ending) connection.io.loop.atEndOfTick({ endTick: close })
+    if (termination.ending) connection.io.loop.atEndOfTick({ endTick: close })
     else this.kick(frame)
     connection.release()
   }

@@ -1,12 +1,13 @@
 import type { CloseFrame } from '../../handler/result.ts'
 import type { Log } from '../../logging/log.ts'
 import { QUEUED_OVERHEAD_BYTES } from '../../transport/send-backlog.ts'
-import type { Calls, Rejects } from '../calls.ts'
+import type { Calls } from '../calls.ts'
 import type { ConnectionCore } from '../core.ts'
 import type { ConnectionItem } from '../mailbox/dispatch.ts'
 import { logDroppedBacklog, type DropCause } from '../log.ts'
 import type { Receipts } from '../receiving/receipts.ts'
 import type { CountedBacklog } from './backlogs.ts'
+import type { Rejects } from './permissions.ts'
 
 /** A generous estimate of a connection's own memory, with its request. */
 const CONNECTION_BYTES = 16 * 1024
@@ -16,11 +17,10 @@ export interface BacklogOwner extends ConnectionCore {
   readonly getLog: Log
   readonly receipts: Receipts | undefined
   readonly startedCalls: Calls | undefined
-  readonly rejects: Rejects
   readonly hasState: boolean
   readonly holdsMessage: boolean
   messagesUnhandled: number
-  itemDiscarded (item: ConnectionItem): void
+  messageDiscarded (input: unknown, bytes: number): void
 }
 
 /**
@@ -32,20 +32,24 @@ export class Backlog implements CountedBacklog {
   isCutShort = false
   readonly key: string
   readonly #connection: BacklogOwner
+  readonly #termination: { readonly rejects: Rejects }
   readonly #onEvicted: () => void
   #isHeldCounted = false
   #isHeldTakenBack = false
 
-  constructor (connection: BacklogOwner, onEvicted: () => void) {
+  constructor (
+    connection: BacklogOwner, termination: { readonly rejects: Rejects }, onEvicted: () => void
+  ) {
     this.key = connection.clientKey
     this.#connection = connection
+    this.#termination = termination
     this.#onEvicted = onEvicted
   }
 
   /** Whether a message still may reach its handler. One that goes back to its client does not. */
   get exists (): boolean {
-    const { holdsMessage, mailbox, receipts, rejects } = this.#connection
-    if (mailbox.dropped || rejects !== 'nothing') return false
+    const { holdsMessage, mailbox, receipts } = this.#connection
+    if (mailbox.dropped || this.#termination.rejects !== 'nothing') return false
     if ((holdsMessage && !this.handsBackHeld) || this.#waitingMutations > 0) return true
     if (receipts?.isHolding !== true) return mailbox.frames > 0
     return mailbox.count(({ frame }) => frame !== undefined && receipts.admits(frame)) > 0
@@ -112,6 +116,14 @@ export class Backlog implements CountedBacklog {
     this.#isHeldTakenBack = this.#connection.receipts?.takeBackLatest(close) === true
   }
 
+  /** Counts the message of an item that will not be delivered, if it has one. */
+  countDiscarded ({ callback, input, bytes = 0 }: ConnectionItem): void {
+    const { firstCallback } = this.#connection.route
+    const hasPassedGuard = callback === 'handleIn' && firstCallback === 'guard'
+    if (hasPassedGuard) this.countHeld()
+    else if (callback === firstCallback) this.#connection.messageDiscarded(input, bytes)
+  }
+
   /** Counts the loss of a message that has left the mailbox, unless it is accounted for. */
   countHeld (): void {
     if (this.#isHeldCounted) return
@@ -128,10 +140,9 @@ export class Backlog implements CountedBacklog {
 
   /** Drops the messages, and all other items except `handleDrain`. */
   dropForShutdown (): void {
-    const connection = this.#connection
     this.noteLoss()
-    const items = connection.mailbox.retain(({ callback }) => callback === 'handleDrain')
-    for (const item of items) connection.itemDiscarded(item)
+    const items = this.#connection.mailbox.retain(({ callback }) => callback === 'handleDrain')
+    for (const item of items) this.countDiscarded(item)
   }
 
   /** Closes and empties the mailbox, and counts the messages that are lost. */
@@ -141,6 +152,6 @@ export class Backlog implements CountedBacklog {
     // A mutation that has not started shares the fate of the mailbox.
     if (!mailbox.dropped) connection.messagesUnhandled += this.#waitingMutations
     const items = mailbox.close().concat(receipts?.takeHeld() ?? [])
-    for (const item of items) connection.itemDiscarded(item)
+    for (const item of items) this.countDiscarded(item)
   }
 }

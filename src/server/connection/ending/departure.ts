@@ -1,16 +1,15 @@
 import type { Closing } from '../../handler/ref.ts'
 import type { Log } from '../../logging/log.ts'
 import type { ObservedConnection } from '../../telemetry/telemetry.ts'
-import type { Rejects } from '../calls.ts'
 import type { ConnectionCore } from '../core.ts'
 import { logLateMessages } from '../log.ts'
 import type { ConnectionOptions } from '../ports.ts'
+import type { Rejects } from './permissions.ts'
 
 export type DepartureOwner = ConnectionCore & ObservedConnection & {
   readonly options: ConnectionOptions
   readonly hasState: boolean
   readonly getLog: Log
-  readonly rejects: Rejects
   readonly membership: { releaseRevoker (): void }
 }
 
@@ -22,6 +21,7 @@ export class Departure {
   /** Set if a deadline has closed the connection, and its client will not resend a message. */
   warnsOfLateMessages = false
   readonly #connection: DepartureOwner
+  readonly #termination: { readonly rejects: Rejects }
   #isSlotFree = false
   #isSocketClosed = false
   #isSettled = false
@@ -31,8 +31,9 @@ export class Departure {
   #resolveOutcome: ((outcome: boolean) => void) | undefined
   #resolveSettled: (() => void) | undefined
 
-  constructor (connection: DepartureOwner) {
+  constructor (connection: DepartureOwner, termination: { readonly rejects: Rejects }) {
     this.#connection = connection
+    this.#termination = termination
   }
 
   /** Whether `terminate` has finished, or a timeout has ended the wait for it. */
@@ -97,7 +98,8 @@ export class Departure {
 
   #reportIfGone (): void {
     if (!this.#isSettled || !this.#isSocketClosed) return
-    const { getLog, messagesUnhandled, options, rejects, route, telemetry } = this.#connection
+    const { getLog, messagesUnhandled, options, route, telemetry } = this.#connection
+    const { rejects } = this.#termination
     if (this.warnsOfLateMessages && messagesUnhandled > 0 && rejects === 'nothing') {
       logLateMessages(getLog, messagesUnhandled)
     }

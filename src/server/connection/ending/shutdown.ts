@@ -7,9 +7,9 @@ import type { Work, WorkTimeout } from './work-timeout.ts'
 
 /** What a shutdown needs from `Termination`, which documents each member. */
 export interface ShutdownOwner {
+  readonly ending: boolean
   readonly hasCause: boolean
   readonly backlog: Backlog
-  readonly isAbortVisible: boolean
   beginDraining (work: Work, drainLeftMs: number | undefined): WorkTimeout
   abortStalledWork (): void
   end (cause: Ending): void
@@ -123,15 +123,15 @@ export class Shutdown implements Work {
     this.#termination.abortStalledWork()
     // After a gap, the client must not stay with a view or an access that may be outdated.
     const isOverdue = this.#isRestarting && !this.#awaitsWrites
-    if (isOverdue && !this.#connection.ending) this.finishing?.sendCloseFrame()
+    if (isOverdue && !this.#termination.ending) this.finishing?.sendCloseFrame()
   }
 
   onWait (): void {
-    const { ending, mailbox, route, transport } = this.#connection
-    if (ending) return
+    const { closeSignal, mailbox, route, transport } = this.#connection
+    if (this.#termination.ending) return
     const hasInput = mailbox.frames > 0 || transport.mayHaveUnread
     // A `guard` admits nothing once it can see the abort, so the client must stop sending.
-    const dropsInput = route.firstCallback === 'guard' && this.#termination.isAbortVisible
+    const dropsInput = route.firstCallback === 'guard' && closeSignal.isAbortVisible
     this.finishing?.halfTimePassed(this.awaitsWrite && !hasInput && !dropsInput)
   }
 

@@ -50,7 +50,7 @@ export class CallbackTimeout {
   /** Called when a callback has returned a promise. */
   start (delivery: Delivery): void {
     if (delivery.callback !== 'init') this.#delivery = delivery
-    else if (!this.#connection.ending) this.#awaitInit()
+    else if (this.#connection.mayAcquire('wait')) this.#awaitInit()
   }
 
   stop (): void {

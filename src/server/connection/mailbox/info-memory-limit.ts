@@ -4,7 +4,7 @@ import type { ConnectionItem } from './dispatch.ts'
 import { estimateSize } from './estimate-size.ts'
 
 export interface InfoMemoryLimitOwner extends ConnectionCore {
-  closeSlowPeer (bufferedBytes: number): void
+  readonly closer: { closeSlowPeer (bufferedBytes: number): void }
 }
 
 /**
@@ -92,7 +92,7 @@ export class InfoMemoryLimit {
   }
 
   endTick (): void {
-    if (this.#connection.ending || this.#bytes <= this.#maxBytes) return
+    if (this.#connection.isClosing || this.#bytes <= this.#maxBytes) return
     if (this.#rateTimer === undefined) {
       // The client has had no chance to read during this tick, so these infos are tolerated.
       this.#burstBytes = this.#bytes
@@ -106,7 +106,7 @@ export class InfoMemoryLimit {
   #checkRateLater (): void {
     const before = this.#progress
     this.#rateTimer = new StallAwareTimeout(this.#connection.io.loop, RATE_CHECK_MS, () => {
-      if (this.#connection.ending) return
+      if (this.#connection.isClosing) return
       const bytesPerMs = (this.#progress - before) / RATE_CHECK_MS
       const isTooSlow = bytesPerMs * CATCH_UP_MS < this.#bytes
       // If the client has caught up, the infos are only waiting for a slow callback.
@@ -118,7 +118,8 @@ export class InfoMemoryLimit {
 
   #close (): void {
     this.#rateTimer?.stop()
-    this.#connection.closeSlowPeer(this.#connection.transport.queue.bufferedBytes + this.#bytes)
+    const { closer, transport } = this.#connection
+    closer.closeSlowPeer(transport.queue.bufferedBytes + this.#bytes)
   }
 }
 

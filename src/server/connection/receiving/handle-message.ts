@@ -1,7 +1,7 @@
 import type { AnyContext } from '../../handler/context.ts'
-import type { Calls, Rejects } from '../calls.ts'
+import type { Calls } from '../calls.ts'
 import type { ConnectionCore } from '../core.ts'
-import type { Finishing } from '../ending/finishing.ts'
+import type { Closer } from '../ending/closer.ts'
 import type { Delivery } from '../mailbox/delivery.ts'
 import type { ConnectionItem } from '../mailbox/dispatch.ts'
 import { CompressedFrame } from './compressed-frame.ts'
@@ -13,13 +13,11 @@ export interface MessageOwner extends ConnectionCore {
   readonly state: unknown
   readonly context: AnyContext
   readonly calls: Calls
-  readonly termination: { readonly backlog: { countHeld (): void } }
-  readonly finishing: Finishing | undefined
-  readonly rejects: Rejects
-  readonly isStopping: boolean
+  readonly closer: Closer
   readonly receipts: Receipts | undefined
   holdsMessage: boolean
   isChecking: boolean
+  workStarts (): void
 }
 
 /**
@@ -63,9 +61,7 @@ async function handleWhenValidated (
   const decoded = await validating
   connection.holdsMessage = connection.route.firstCallback === 'guard'
   // If the server has closed meanwhile, the call is discarded like the queued messages.
-  const { isStopping, mailbox, rejects } = connection
-  const isClosed = mailbox.dropped || rejects !== 'nothing' || isStopping
-  if (isClosed) connection.termination.backlog.countHeld()
+  if (!connection.mayStart('message')) connection.closer.interruptions.validatedMessageDiscarded()
   else if (mayContinue(connection, item)) return handleDecoded(connection, item, delivery, decoded)
   // No receipt may confirm it.
   delivery.frame = undefined
@@ -96,7 +92,7 @@ function handleDecoded (
     case 'message':
       break
   }
-  connection.finishing?.workStarts()
+  connection.workStarts()
   delivery.input = decoded.message
   delivery.callback = firstCallback
   connection.isChecking = firstCallback === 'guard' || decoded.type === 'call'

@@ -136,7 +136,7 @@ function passesRateLimit (
   if (isAck) countMessage(connection)
   enforceRateLimit(connection, 0, 0)
   if (isAck) return false
-  if (!connection.mailbox.dropped) return true
+  if (connection.mayStart('item')) return true
   discardMessage(connection, frame, bytes)
   return false
 }

@@ -13,7 +13,7 @@ import type { ConnectionItem } from '../mailbox/dispatch.ts'
 export interface ReceiptsOwner extends ConnectionCore {
   /** Whether `init` has succeeded. */
   readonly hasState: boolean
-  readonly termination: { readonly departure: { freeSlot (): void, offerSlot (): void } }
+  readonly closer: { freeSlot (): void, offerSlot (): void }
   readonly limiter: { refund (bytes: number): void } | undefined
   messagesUnhandled: number
   workEnded (): void
@@ -249,10 +249,10 @@ export class Receipts {
    * the slot, as after a real close frame, but only until another connection needs it.
    */
   #releaseSlot (): void {
-    const { termination: { departure }, transport } = this.#connection
-    if (transport.queue.bufferedBytes <= MAX_BATCH_BYTES) return departure.freeSlot()
-    departure.offerSlot()
-    transport.queue.whenFlushed(() => departure.freeSlot())
+    const { closer, transport } = this.#connection
+    if (transport.queue.bufferedBytes <= MAX_BATCH_BYTES) return closer.freeSlot()
+    closer.offerSlot()
+    transport.queue.whenFlushed(() => closer.freeSlot())
   }
 
   /** The client need not wait for tasks, which no receipt covers. */

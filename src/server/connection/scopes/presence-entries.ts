@@ -75,8 +75,9 @@ export class PresenceEntries extends Holdings<Tracked> {
   }
 
   #show (topic: string, key: string, meta: unknown): void {
-    const { ending, id, limits, route } = this.#connection
-    if (!ending) route.topics.track(topic, key, meta, id, limits.maxPresenceBytes)
+    const { id, limits, route } = this.#connection
+    if (!this.#connection.mayAcquire('topic')) return
+    route.topics.track(topic, key, meta, id, limits.maxPresenceBytes)
   }
 }
 

@@ -3,25 +3,19 @@ import {
   clearUnrefTimer, MAX_TIMER_MS, type Clock, type EventLoop, type TimerHandle
 } from '../../scheduling/event-loop.ts'
 import type { ConnectionItem } from '../mailbox/dispatch.ts'
-import { checkDetail } from '../../handler/result.ts'
+import { checkDetail, type CloseFrame } from '../../handler/result.ts'
 import type { Timer } from '../../handler/context.ts'
 import { ClockWait, readTime, type WaitTimers } from './clock-wait.ts'
 import type { ConnectionCore } from '../core.ts'
 import { Deadlines } from './deadlines.ts'
-import { endings, type Ending } from '../ending/ending.ts'
+import type { Closer } from '../ending/closer.ts'
 
 export interface TimersOwner extends ConnectionCore {
-  readonly termination: { expire (cause: Ending): void }
-  readonly appClose: { close (code: number, reason: string): void }
-  readonly isAtRest: boolean
-  readonly receipts: object | undefined
+  readonly closer: Closer
   offerItem (item: ConnectionItem): boolean
   cancelItem (item: ConnectionItem): void
   warn (mistake: 'terminate'): void
 }
-
-/** How many expired connections an app closes in one turn. Each takes about 0.2 ms. */
-export const EXPIRIES_PER_TURN = 50
 
 /**
  * Implements `ws.postAfter`, `postAt`, `postInterval`, `closeAt` and the expiry of a login. All
@@ -35,8 +29,6 @@ export class Timers implements WaitTimers {
   #closing: ClockWait | undefined
   /** Like `#closing`, for the login. Neither deadline replaces the other. */
   #expiry: ClockWait | undefined
-  /** Set while the close for an expired login waits for its turn. */
-  #overdue: Ending | undefined
   #deadlines: Deadlines | undefined
 
   constructor (connection: TimersOwner) {
@@ -58,7 +50,7 @@ export class Timers implements WaitTimers {
   postAt (info: unknown, at: Date | number): Timer {
     const time = readTime(at, 'ws.postAfter')
     this.#warnInTerminate()
-    if (!this.#isOpen) return { cancel () {} }
+    if (!this.#mayWait) return { cancel () {} }
     const deadlines = (this.#deadlines ??= new Deadlines(this))
     return this.#post(info, (offer) => deadlines.add(time, offer))
   }
@@ -92,51 +84,29 @@ export class Timers implements WaitTimers {
    * past time closes immediately. Throws FST_WEBSOCK_INVALID_TIME or FST_WEBSOCK_UNSENDABLE.
    */
   closeAt (at: Date | number | null | undefined, code: number, reason: string): void {
-    const cause = endings.app(checkDetail([code, reason]))
+    const frame = checkDetail([code, reason])
     const time = at === undefined || at === null ? undefined : readTime(at, 'Date.now() + ms')
     this.#closing?.cancel()
     this.#closing = undefined
     if (time === undefined) return
-    if (time <= Date.now()) return this.#connection.appClose.close(code, reason)
-    this.#closing = this.#endAt(time, () => this.#connection.termination.expire(cause))
+    if (time <= Date.now()) return this.#connection.closer.app.close(code, reason)
+    this.#closing = this.#endAt(time, () => this.#connection.closer.expire(frame))
   }
 
   /** Schedules the end of the login, replacing any earlier schedule. `Infinity` only cancels it. */
-  expireAt (time: number, cause: Ending): void {
+  expireAt (time: number, frame: CloseFrame): void {
+    const expire = (): void => this.#connection.closer.expireLogin(frame)
     this.#expiry?.cancel()
-    this.#expiry = time === Infinity ? undefined : this.#endAt(time, () => this.#expire(cause))
-  }
-
-  /**
-   * Thousands of logins can expire in the same second, and closing them all would block the event
-   * loop. So a connection is only cut off, and closes in its turn or at its next message.
-   */
-  #expire (cause: Ending): void {
-    const { io, isAtRest, mailbox, receipts, termination, transport } = this.#connection
-    // Without receipts, a client would not resend what it sends until the close frame.
-    if (!isAtRest || receipts === undefined) return termination.expire(cause)
-    this.#overdue = cause
-    mailbox.seal()
-    transport.queue.mute()
-    io.expiries.run(() => this.#closeOverdue())
-  }
-
-  #closeOverdue (): void {
-    const cause = this.#overdue
-    this.#overdue = undefined
-    if (cause !== undefined) this.#connection.termination.expire(cause)
+    this.#expiry = time === Infinity ? undefined : this.#endAt(time, expire)
   }
 
   #endAt (time: number, close: () => void): ClockWait {
     // Each new wait restarts the interval that reads the clock, so a lease that is renewed more
     // often survives a step of the clock. A check in the heartbeat would close it.
     const wait = new ClockWait(this, time, 'date or delay', close)
-    if (!this.#isOpen) wait.cancel()
+    if (!this.#mayWait) wait.cancel()
     return wait
   }
-
-  /** Whether the login has expired, and only the close is left. No renewal can undo that. */
-  get isOverdue (): boolean { return this.#overdue !== undefined }
 
   get isDue (): boolean { return this.#expiry?.isDue === true || this.#closing?.isDue === true }
 
@@ -145,11 +115,9 @@ export class Timers implements WaitTimers {
     const expiry = this.#expiry
     const expiresFirst = expiry !== undefined && expiry.time < (this.#closing?.time ?? Infinity)
     const first = expiresFirst ? expiry : this.#closing
-    if (!this.isOverdue) {
-      if (first?.isDue !== true) return false
-      first.task()
-    }
-    this.#closeOverdue()
+    if (first?.isDue !== true) return false
+    first.task()
+    this.#connection.closer.closeIfOverdue()
     return true
   }
 
@@ -161,7 +129,7 @@ export class Timers implements WaitTimers {
     this.#deadlines = undefined
   }
 
-  get #isOpen (): boolean { return !this.#connection.ending }
+  get #mayWait (): boolean { return this.#connection.mayAcquire('wait') }
 
   /** Other callbacks may race with a close, so a timer that they start too late is no mistake. */
   #warnInTerminate (): void {
@@ -179,7 +147,7 @@ export class Timers implements WaitTimers {
   }
 
   #start (open: () => TimerHandle): Timer {
-    if (!this.#isOpen) return { cancel () {} }
+    if (!this.#mayWait) return { cancel () {} }
     const timeout = open()
     timeout.unref()
     this.#running.add(timeout)

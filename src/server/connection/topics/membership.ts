@@ -6,14 +6,13 @@ import { FST_WEBSOCK_KEPT_TOPIC, FST_WEBSOCK_LIMIT_REACHED } from '../../errors.
 import { ignoreRejection } from '../../foreign-value.ts'
 import type { SystemMessage } from '../../handler/events.ts'
 import type { Closing } from '../../handler/ref.ts'
-import type { CloseFrame } from '../../handler/result.ts'
 import type { AppendOptions } from '../../handler/topic-context.ts'
 import { isKeptTopic, type Followed, type KeptTopic } from '../../handler/topic.ts'
 import { resolveOptions } from '../../options/check.ts'
 import { FOLLOW_OPTIONS } from '../../options/options.ts'
 import type { AskLimits } from '../../questions.ts'
 import type { PreparedMessage } from '../../transport/prepared-message.ts'
-import type { Calls, Rejects } from '../calls.ts'
+import type { Calls } from '../calls.ts'
 import type { Cursor, MessageGroup, TopicMember } from '../ports.ts'
 import type { DeferredSends } from '../deferred-sends.ts'
 import type { ConnectionItem } from '../mailbox/dispatch.ts'
@@ -28,10 +27,6 @@ export type MembershipOwner = ScopesOwner & RevokerOwner & {
   readonly startedCalls: Calls | undefined
   readonly questions: PendingQuestions
   readonly spinGuard: SpinGuard
-  readonly isStopping: boolean
-  readonly rejects: Rejects
-  readonly termination: { readonly isSettled: boolean, replace (): Closing }
-  readonly appClose: { kick (frame: CloseFrame): void }
   offerItem (item: ConnectionItem): boolean
   notify (message: SystemMessage): ConnectionItem | undefined
   drained (): Promise<boolean>
@@ -64,8 +59,8 @@ export class Membership implements TopicMember {
 
   /** Subscribes to a topic. During a callback, its broadcasts are deferred until the result. */
   subscribe (name: string): void {
-    const { ending, callbackRuns, limits: { maxSubscriptions: max }, route } = this.#connection
-    if (ending || this.#connection.isStopping) return
+    const { callbackRuns, limits: { maxSubscriptions: max }, route } = this.#connection
+    if (!this.#connection.mayAcquire('topic')) return
     const topic = copyString(name)
     if (!this.#hasCalls) route.topics.subscribe(topic, this, max)
     else if (!this.scopes.subscriptions.hold(this.scopes.own, topic)) {
@@ -96,7 +91,7 @@ export class Membership implements TopicMember {
 
   /** Implements `ws.revokeOn`. A client that has left may still have messages in the mailbox. */
   revokeOn (topic: string): void {
-    if (this.#connection.termination.isSettled || this.#connection.rejects === 'unhandled') return
+    if (!this.#connection.mayAcquire('revoker')) return
     this.#revoker ??= new Revoker(this.#connection)
     this.#revoker.add(topic)
   }
@@ -109,9 +104,10 @@ export class Membership implements TopicMember {
   // ── presence
 
   track (topic: string, key: string, meta: unknown): void {
-    const { ending, id, limits, route } = this.#connection
+    const { id, limits, route } = this.#connection
+    if (!this.#connection.mayAcquire('topic')) return
     if (this.#hasCalls) this.scopes.entries.track(this.scopes.own, topic, key, meta)
-    else if (!ending) route.topics.track(topic, key, meta, id, limits.maxPresenceBytes)
+    else route.topics.track(topic, key, meta, id, limits.maxPresenceBytes)
   }
 
   untrack (topic: string, key: string): void {
@@ -154,8 +150,10 @@ export class Membership implements TopicMember {
    * promise. If the broker is unavailable for 2 s, the promise rejects.
    */
   follow (topic: KeptTopic, since: unknown, lastOption: number): Promise<Followed> {
-    const { ending, isStopping, callbackRuns } = this.#connection
-    if (ending || isStopping) return this.#connection.spinGuard.yieldIfLooping(notFollowing())
+    const { callbackRuns } = this.#connection
+    if (!this.#connection.mayAcquire('topic')) {
+      return this.#connection.spinGuard.yieldIfLooping(notFollowing())
+    }
     if (!isKeptTopic(topic)) {
       throw new FST_WEBSOCK_KEPT_TOPIC(String(topic), 'cannot be followed, because it keeps no ' +
         'messages: create it with `topic(name, { keep: { messages, ms } })`')
@@ -175,7 +173,7 @@ export class Membership implements TopicMember {
   #closeInOutage (position: Promise<Followed>): Promise<Followed> {
     return position.catch((error: unknown) => {
       // Another `follow` may already have closed it for the same outage. Report only one error.
-      if (this.#connection.ending) return notFollowing()
+      if (this.#connection.isClosing) return notFollowing()
       this.#connection.fail(error, closeCodes.tryAgainLater, 'broker away')
       throw error
     })
@@ -247,14 +245,14 @@ export class Membership implements TopicMember {
   drained (): Promise<boolean> { return this.#connection.drained() }
 
   /** Handles a gap without `handleGap`: the hooks and `init` then check and load again. */
-  reconnect (): boolean { return this.#connection.termination.shutdown.restart(MESSAGES_MISSED) }
+  reconnect (): boolean { return this.#connection.closer.shutdown.restart(MESSAGES_MISSED) }
   /** The next message of a kept topic has expired. That is a gap like any other. */
   closeForMissedMessages (): void { this.reconnect() }
   closeSoon (code: number, reason: string): void {
-    this.#connection.appClose.kick({ code, reason })
+    this.#connection.closer.app.kick({ code, reason })
   }
 
-  replace (): Closing { return this.#connection.termination.replace() }
+  replace (): Closing { return this.#connection.closer.replace() }
 
   async ask (question: unknown, limits: AskLimits, ref?: string): Promise<unknown> {
     try {

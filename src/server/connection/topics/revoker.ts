@@ -4,12 +4,12 @@ import { copyString } from '../../values/bytes.ts'
 import { FST_WEBSOCK_UNSUBSCRIBED } from '../../errors.ts'
 import type { CloseFrame } from '../../handler/result.ts'
 import type { ConnectionCore } from '../core.ts'
+import type { Closer } from '../ending/closer.ts'
 import type { ConnectionOptions, MessageGroup, TopicSubscriber } from '../ports.ts'
 
 export interface RevokerOwner extends ConnectionCore {
   readonly options: ConnectionOptions
-  readonly termination: { readonly shutdown: { restart (frame: CloseFrame): boolean } }
-  readonly appClose: { revoke (frame: CloseFrame): void }
+  readonly closer: Closer
 }
 
 type Revocation = Error & { readonly statusCode: number, readonly code: string }
@@ -49,9 +49,11 @@ export class Revoker implements TopicSubscriber {
     const { limits: { maxSubscriptions }, route: { topics } } = connection
     if (topics.isSubscribed(topic, this)) return
     topics.subscribe(copyString(topic), this, maxSubscriptions)
-    if (topics.deafMs >= READY_TIMEOUT_MS) connection.appClose.revoke(BROKER_AWAY)
+    if (topics.deafMs >= READY_TIMEOUT_MS) connection.closer.app.revoke(BROKER_AWAY)
     // The check may have preceded that revocation, or followed a new login. A new one decides.
-    else if (topics.mayHaveRevoked(topic, this.requestedAt)) connection.appClose.revoke(CHECK_AGAIN)
+    else if (topics.mayHaveRevoked(topic, this.requestedAt)) {
+      connection.closer.app.revoke(CHECK_AGAIN)
+    }
   }
 
   endTopic (_topic: string, reason: Error | undefined): void {
@@ -59,15 +61,15 @@ export class Revoker implements TopicSubscriber {
     const { statusCode, code } = reason as Revocation
     const isUsable = code !== DEFAULT_CODE && Buffer.byteLength(code) <= MAX_REASON_BYTES
     const closeCode = isTemporary(reason) ? closeCodes.serviceRestart : 4000 + statusCode
-    this.#connection.appClose.revoke({ code: closeCode, reason: isUsable ? code : 'revoked' })
+    this.#connection.closer.app.revoke({ code: closeCode, reason: isUsable ? code : 'revoked' })
   }
 
-  reconnect (): boolean { return this.#connection.termination.shutdown.restart(MESSAGES_MISSED) }
+  reconnect (): boolean { return this.#connection.closer.shutdown.restart(MESSAGES_MISSED) }
 
   onCutOff (_topic: string, isOverdue: boolean): void {
     const connection = this.#connection
-    if (isOverdue) queueMicrotask(() => connection.appClose.revoke(BROKER_AWAY))
-    else connection.termination.shutdown.restart(BROKER_AWAY)
+    if (isOverdue) queueMicrotask(() => connection.closer.app.revoke(BROKER_AWAY))
+    else connection.closer.shutdown.restart(BROKER_AWAY)
   }
 
   postInfo (): boolean { return true }

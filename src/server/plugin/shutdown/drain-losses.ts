@@ -18,7 +18,7 @@ export class DrainLosses {
 
   constructor (connections: readonly Connection[]) {
     // What a connection loses because the server had already closed it is not the drain's doing.
-    this.#connections = connections.filter((one) => !one.mailbox.dropped && !claimed.has(one))
+    this.#connections = connections.filter((one) => one.mayStart('item') && !claimed.has(one))
     for (const connection of this.#connections) claimed.add(connection)
   }
 

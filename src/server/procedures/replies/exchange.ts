@@ -5,6 +5,7 @@ import { writeLog, type Log, type LogFields } from '../../logging/log.ts'
 import { channels } from '../../telemetry/channels.ts'
 import type { JoinStats, MeteredRequest, RequestOutcome } from '../../telemetry/request-meter.ts'
 import type { ConnectionCore } from '../../connection/core.ts'
+import type { Closer } from '../../connection/ending/closer.ts'
 import { CallLog, logsDebug, CALL_FAILED } from './call-log.ts'
 import {
   applyPresenceLimit, applyTopicLimit, describeFailure, genericProblem, type Failure
@@ -16,8 +17,8 @@ export interface ExchangeOwner extends ConnectionCore {
   readonly getLog: Log
   /** That logger, or its parent until it is needed. */
   readonly existingLog: FastifyBaseLogger
+  readonly closer: Closer
   closeIfDue (): boolean
-  closeSlowPeer (bufferedBytes: number): void
   report (error: unknown, callback: string, procedure?: string): void
   reportAndFail (error: unknown, by: string): void
 }
@@ -146,7 +147,7 @@ export class Exchange {
     const { telemetry, transport: { queue } } = this.#connection
     this.#isAnswered = true
     // After a FIN the client can still read, but the timer of its deadline has ended.
-    if (this.#connection.ending) this.#connection.closeIfDue()
+    if (this.#connection.isClosing) this.#connection.closeIfDue()
     const { isJoin, procedureKind } = this.header
     if (isJoin || procedureKind === 'stream') sendOrClose(this.#connection, frame)
     else queue.sendResult(frame)
@@ -163,5 +164,5 @@ export function sendOrClose (connection: ExchangeOwner, frame: OutgoingFrame): v
   const { queue } = connection.transport
   const droppedBefore = queue.droppedMessages
   queue.sendResult(frame)
-  if (queue.droppedMessages > droppedBefore) connection.closeSlowPeer(queue.bufferedBytes)
+  if (queue.droppedMessages > droppedBefore) connection.closer.closeSlowPeer(queue.bufferedBytes)
 }
