@@ -62,7 +62,7 @@ export default [
   },
   {
     // Names of fields in Gossip's messages.
-    files: ['example/gossip/**/*.ts', 'test/**/gossip*.ts'],
+    files: ['example/gossip/**/*.ts', 'test/example/gossip/**/*.ts'],
     rules: {
       camelcase: ['error', {
         properties: 'never',

@@ -2,7 +2,7 @@ version: 2
 
 updates:
   - package-ecosystem: npm
-    directories: [/, /docs, /test/example/clients]
+    directories: [/, /docs, /test/example/protocols/clients]
     schedule:
       interval: monthly
     # The ranges in package.json state what users may install.

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs'
-import { dirname } from 'node:path'
+import { dirname, relative, sep } from 'node:path'
 
 /** Larger groups save little more, and leave cores idle at the end of a run. */
 const MAX_GROUP_SIZE = 16
@@ -20,10 +20,15 @@ const NEEDS_OWN_PROCESS = [
 export function groupTests (files: readonly string[]): { groups: string[][], alone: string[] } {
   const alone = files.filter(needsOwnProcess)
   const sharing = files.filter((file) => !alone.includes(file))
-  const folders = [...new Set(sharing.map(dirname))]
+  const folders = [...new Set(sharing.map(topFolderOf))]
   const groups = folders
-    .flatMap((folder) => splitEvenly(sharing.filter((file) => dirname(file) === folder)))
+    .flatMap((folder) => splitEvenly(sharing.filter((file) => topFolderOf(file) === folder)))
   return { groups, alone }
+}
+
+/** A subfolder has too few files to be worth a process. */
+function topFolderOf (file: string): string {
+  return dirname(relative('.', file)).split(sep, 2).join(sep)
 }
 
 function needsOwnProcess (file: string): boolean {

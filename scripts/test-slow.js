@@ -13,7 +13,7 @@ const TIMEOUT_SECONDS = 480
  * test/helpers/scale.ts. Most long tests wait for timeouts, so more of them run at a time.
  */
 const SUITES = {
-  long: { names: /\.long\.test\.ts$|\/gossip-[\w-]+\.test\.ts$/, flag: 'LONG', jobs: 4 },
+  long: { names: /\.long\.test\.ts$/, flag: 'LONG', jobs: 4 },
   campaigns: { names: /\.campaign\.test\.ts$/, flag: 'CAMPAIGN', jobs: 3 }
 }
 

@@ -1,6 +1,6 @@
 import t, { type Test } from 'tap'
 import type { AsyncApiMessage } from '../../src/asyncapi/index.ts'
-import { describe, diagnose } from '../helpers/asyncapi.ts'
+import { describe, diagnose } from './documents.ts'
 
 const UP = { event: 'up' }
 const DOWN = { event: 'down' }

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { describe } from '../helpers/asyncapi.ts'
+import { describe } from './documents.ts'
 
 /** Returns how often each route's schema is read to describe an app with this many routes. */
 async function readsPerRoute (t: any, routes: number): Promise<number> {

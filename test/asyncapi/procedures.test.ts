@@ -5,11 +5,11 @@ import { Type } from 'typebox'
 import { z } from 'zod'
 import type { AsyncApiDocument, AsyncApiOptions } from '../../src/asyncapi/index.ts'
 import { createProcedure } from '../../src/index.ts'
-import { describe, diagnose } from '../helpers/asyncapi.ts'
 import { connect } from '../helpers/client.ts'
+import { storeRoute } from '../helpers/procedures/store-route.ts'
 import { listen } from '../helpers/server.ts'
-import { storeRoute } from '../helpers/store-route.ts'
 import { addBoardRoute, DUE } from './board-route.ts'
+import { describe, diagnose } from './documents.ts'
 
 const procedure: any = createProcedure()
 const handler = (): void => {}

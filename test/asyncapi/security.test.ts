@@ -1,6 +1,6 @@
 import type { FastifySchema } from 'fastify'
 import t, { type Test } from 'tap'
-import { describe, diagnose } from '../helpers/asyncapi.ts'
+import { describe, diagnose } from './documents.ts'
 
 const flow = { tokenUrl: 'https://example.com/token', availableScopes: { read: 'Read' } }
 const securitySchemes = {

@@ -5,10 +5,10 @@ import type { TypeBoxTypeProvider } from '@fastify/type-provider-typebox'
 import { Type } from 'typebox'
 import { connect as connectClient } from '../../src/client/index.ts'
 import { withTypeProvider, type ContractOf } from '../../src/index.ts'
+import { connect, defer, startScripted, until, type Message } from '../helpers/client/connect.ts'
+import { Simulation } from '../helpers/client/simulation.ts'
 import { startServer } from '../helpers/server.ts'
 import { until as untilTrue } from '../helpers/until.ts'
-import { connect, defer, startScripted, until, type Message } from './helpers.ts'
-import { Simulation } from './simulation.ts'
 
 const REF = '123456789012345'
 const ask = (socket: WebSocket, question: object): void => {

@@ -1,10 +1,10 @@
 import { decode, encode } from '@msgpack/msgpack'
 import t, { type Test } from 'tap'
 import { typed, type MixedCodec, type TextCodec } from '../../src/index.ts'
+import { connect, startScripted, until } from '../helpers/client/connect.ts'
+import { simulate, Simulation } from '../helpers/client/simulation.ts'
 import { addUntyped, startServer, type UntypedRoute } from '../helpers/server.ts'
 import { until as untilTrue } from '../helpers/until.ts'
-import { connect, startScripted, until } from './helpers.ts'
-import { simulate, Simulation } from './simulation.ts'
 
 /** Newline-delimited JSON. An array is sent as several messages in one frame. */
 const lines: TextCodec = {

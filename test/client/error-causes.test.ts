@@ -1,9 +1,9 @@
 // The message of a ClientError names its cause, and gives only advice that can help.
 import t from 'tap'
 import { createApi, readStream, type ClientError } from '../../src/client/index.ts'
-import { connect } from './helpers.ts'
-import { watchCards } from './procedure-simulation.ts'
-import { simulate, Simulation, track } from './simulation.ts'
+import { connect } from '../helpers/client/connect.ts'
+import { simulate, Simulation, track } from '../helpers/client/simulation.ts'
+import { watchCards } from './calls/procedure-simulation.ts'
 
 void t.test('a request that was never sent says that the client is not connected', async (t) => {
   const sim = new Simulation(t, { giveUp: {} })

@@ -1,8 +1,8 @@
 // Values of a codec or of the application that are not what they seem.
 import { runInNewContext } from 'node:vm'
 import t from 'tap'
+import { simulate } from '../helpers/client/simulation.ts'
 import { turns } from '../helpers/until.ts'
-import { simulate } from './simulation.ts'
 
 function withoutPrototype (_key: string, value: unknown): unknown {
   return value?.constructor === Object ? Object.assign(Object.create(null), value) : value

@@ -1,9 +1,9 @@
 import t, { type Test } from 'tap'
 import { topic, typed } from '../../src/index.ts'
+import { connect, defer, until, type Message } from '../helpers/client/connect.ts'
+import { simulate } from '../helpers/client/simulation.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { startServer } from '../helpers/server.ts'
-import { connect, defer, until, type Message } from './helpers.ts'
-import { simulate } from './simulation.ts'
 
 /** Returns the `position` that the `url` function gets after these messages. */
 async function positionAfter (t: Test, messages: readonly unknown[]): Promise<unknown> {

@@ -1,6 +1,6 @@
 // Listeners, `for await` loops, and errors in callbacks of the application.
 import t, { type Test } from 'tap'
-import { simulate, Simulation, type Fields } from './simulation.ts'
+import { simulate, Simulation, type Fields } from '../helpers/client/simulation.ts'
 
 const numbers = (count: number): number[] => [...Array(count).keys()]
 

@@ -1,10 +1,10 @@
 import t from 'tap'
 import { WebSocket } from 'ws'
 import type { ConnectionEnd } from '../../src/client/index.ts'
+import { connect, until } from '../helpers/client/connect.ts'
+import { RECONNECT_MS, simulate, track } from '../helpers/client/simulation.ts'
 import { startServer } from '../helpers/server.ts'
-import { connect, until } from './helpers.ts'
-import { watchCards } from './procedure-simulation.ts'
-import { RECONNECT_MS, simulate, track } from './simulation.ts'
+import { watchCards } from './calls/procedure-simulation.ts'
 
 void t.test('the status of a rejected upgrade reaches the state and the errors', async (t) => {
   const { url } = await startServer(t, (app) => { app.get('/ws', { websocketHandler: {} }) })

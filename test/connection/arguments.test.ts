@@ -1,8 +1,8 @@
 import { pingFrame } from '../../src/index.ts'
+import { exactTest as test } from '../helpers/frozen-clock.ts'
 import { startManual } from '../helpers/manual-link.ts'
 import { text, wire } from '../helpers/raw.ts'
 import { turns } from '../helpers/until.ts'
-import { exactTest as test } from '../pubsub/frozen-clock.ts'
 
 const UNSENDABLE = { code: 'FST_WEBSOCK_UNSENDABLE' }
 

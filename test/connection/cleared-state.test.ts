@@ -2,8 +2,8 @@
 import t from 'tap'
 import { createCaller } from '../../src/index.ts'
 import { drive } from '../../src/testing/index.ts'
+import { procedure, start } from '../helpers/procedures/server.ts'
 import type { Handler } from '../helpers/server.ts'
-import { procedure, start } from '../procedures/server.ts'
 
 const RESULTS: Record<string, [state: unknown, create: (ws: any) => any]> = {
   'ws.ok()': ['alice', (ws) => ws.ok()],

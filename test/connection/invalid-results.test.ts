@@ -2,9 +2,9 @@
 import t, { type Test } from 'tap'
 import { typed } from '../../src/index.ts'
 import { connect, connectAndSend } from '../helpers/client.ts'
+import { procedure } from '../helpers/procedures/server.ts'
 import { startUntyped, type UntypedRoute } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
-import { procedure } from '../procedures/server.ts'
 
 const bare = (): object => ({ event: 'lines' })
 

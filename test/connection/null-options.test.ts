@@ -2,9 +2,9 @@
 import t from 'tap'
 import { topic, typed } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'
+import { outcomeOf, serve } from '../helpers/procedures/libraries.ts'
+import { procedure } from '../helpers/procedures/server.ts'
 import { startUntyped } from '../helpers/server.ts'
-import { outcomeOf, serve } from '../procedures/libraries.ts'
-import { procedure } from '../procedures/server.ts'
 
 const schema = { websocket: { send: typed() } }
 

@@ -1,10 +1,10 @@
 // A backlog is sent in portions, and within what other messages leave of a rate limit.
 import { setMaxListeners } from 'node:events'
 import type { Test } from 'tap'
+import { range, Sender, start, type Options } from '../helpers/client/sender.ts'
+import { confirm, crash, Site, type SiteSpec } from '../helpers/client/site.ts'
+import { test } from '../helpers/frozen-clock.ts'
 import { gate, turns, until } from '../helpers/until.ts'
-import { test } from '../pubsub/frozen-clock.ts'
-import { range, Sender, start, type Options } from './sender.ts'
-import { confirm, crash, Site, type SiteSpec } from './site.ts'
 
 const ASKS: SiteSpec = { init: async (_index, ws) => { await ws.ask(confirm) } }
 const LARGE_QUEUE = { queue: { maxMessages: 5000, maxBytes: 10_000_000 } }

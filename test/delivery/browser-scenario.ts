@@ -1,11 +1,11 @@
 import { join } from 'node:path'
 import { buildSync } from 'esbuild'
 import type { Test } from 'tap'
+import { range } from '../helpers/client/sender.ts'
+import { crash, INVALID, Site, type Job } from '../helpers/client/site.ts'
 import { buildApp, listen } from '../helpers/server.ts'
 import { gate, until, untilAnswered } from '../helpers/until.ts'
 import type * as Page from './page.ts'
-import { range } from './sender.ts'
-import { crash, INVALID, Site, type Job } from './site.ts'
 
 /** Opens a tab. The result evaluates an expression there, which must yield a string. */
 export type OpenTab = (url: string) => Promise<(expression: string) => Promise<string>>

@@ -1,8 +1,8 @@
 import { readStream, ReplyError } from '../../src/client/index.ts'
+import { settle, start, type Sender } from '../helpers/client/sender.ts'
+import { confirm, crash, INVALID, type Context, type Job } from '../helpers/client/site.ts'
+import { test } from '../helpers/frozen-clock.ts'
 import { gate, until } from '../helpers/until.ts'
-import { test } from '../pubsub/frozen-clock.ts'
-import { settle, start, type Sender } from './sender.ts'
-import { confirm, crash, INVALID, type Context, type Job } from './site.ts'
 
 const LOST = { code: 'lost', sent: true }
 

@@ -1,9 +1,9 @@
 // `client.close()` while messages are unconfirmed.
 import type { TerminateReason } from '../../src/index.ts'
+import { Sender, settle, start } from '../helpers/client/sender.ts'
+import { crash, INVALID, Site } from '../helpers/client/site.ts'
+import { test } from '../helpers/frozen-clock.ts'
 import { gate, turns, until } from '../helpers/until.ts'
-import { test } from '../pubsub/frozen-clock.ts'
-import { Sender, settle, start } from './sender.ts'
-import { crash, INVALID, Site } from './site.ts'
 
 const LINGER_MS = 30_000
 

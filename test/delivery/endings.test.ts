@@ -1,8 +1,8 @@
 // What becomes of a client's messages, for each way in which the server or the link ends.
+import { range, start } from '../helpers/client/sender.ts'
+import { crash, INVALID, type Context, type Job, type SiteSpec } from '../helpers/client/site.ts'
+import { test } from '../helpers/frozen-clock.ts'
 import { gate, turns, until } from '../helpers/until.ts'
-import { test } from '../pubsub/frozen-clock.ts'
-import { range, start } from './sender.ts'
-import { crash, INVALID, type Context, type Job, type SiteSpec } from './site.ts'
 
 const MISMATCH = '1008 message does not match'
 const LARGE = 'x'.repeat(2000)

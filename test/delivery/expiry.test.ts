@@ -1,8 +1,8 @@
 // The time of `ws.closeAt` is routine for the library's client, which loses and doubts nothing.
 import t from 'tap'
+import { range, settle, start } from '../helpers/client/sender.ts'
+import type { Context } from '../helpers/client/site.ts'
 import { gate, turns, until } from '../helpers/until.ts'
-import { range, settle, start } from './sender.ts'
-import type { Context } from './site.ts'
 
 /** Lets the time of `ws.closeAt` come. `Date` stands still meanwhile, so it is never a past one. */
 async function expire (ws: Context): Promise<void> {

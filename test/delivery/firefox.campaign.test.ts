@@ -1,6 +1,6 @@
 import t from 'tap'
-import { Firefox } from '../example/firefox.ts'
 import { skipWithout } from '../helpers/browser.ts'
+import { Firefox } from '../helpers/browser/firefox.ts'
 import { sendThroughFaults } from './browser-scenario.ts'
 
 void t.test('in Firefox, each message is handled once or reported', {

@@ -2,13 +2,13 @@
 import type { Test } from 'tap'
 import { WebSocket } from 'ws'
 import { PollingWebSocket } from '../../src/client/polling/index.ts'
-import { startScripted } from '../client/helpers.ts'
-import { replace } from '../client/simulation.ts'
+import { startScripted } from '../helpers/client/connect.ts'
+import { range, Sender } from '../helpers/client/sender.ts'
+import { replace } from '../helpers/client/simulation.ts'
+import { crash, Site } from '../helpers/client/site.ts'
+import { exactTest, test } from '../helpers/frozen-clock.ts'
+import { Network, noResponse } from '../helpers/polling/network.ts'
 import { turns, until } from '../helpers/until.ts'
-import { Network, noResponse } from '../polling/network.ts'
-import { exactTest, test } from '../pubsub/frozen-clock.ts'
-import { range, Sender } from './sender.ts'
-import { crash, Site } from './site.ts'
 
 const NO_ANSWER = ['1006 no answer']
 

@@ -3,10 +3,10 @@ import { decode, encode } from '@msgpack/msgpack'
 import type { Codec } from '../../src/client/index.ts'
 import { PollingWebSocket } from '../../src/client/polling/index.ts'
 import type { WebsockOptions } from '../../src/index.ts'
+import { start, type Options } from '../helpers/client/sender.ts'
+import { crash, INVALID } from '../helpers/client/site.ts'
+import { test } from '../helpers/frozen-clock.ts'
 import { gate, until } from '../helpers/until.ts'
-import { test } from '../pubsub/frozen-clock.ts'
-import { start, type Options } from './sender.ts'
-import { crash, INVALID } from './site.ts'
 
 const binary = { opcode: 'binary', decode, encode } as const
 /** Fails for any frame that it has not encoded itself, such as a receipt. */

@@ -1,11 +1,11 @@
 // When the client asks for receipts, what it keeps until then, and when it gives up on a link.
 import { joinRoom } from '../../src/client/index.ts'
-import { replace } from '../client/simulation.ts'
+import { range, start, type Sender } from '../helpers/client/sender.ts'
+import { replace } from '../helpers/client/simulation.ts'
+import { confirm, crash } from '../helpers/client/site.ts'
+import { test } from '../helpers/frozen-clock.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
-import { test } from '../pubsub/frozen-clock.ts'
-import { range, start, type Sender } from './sender.ts'
-import { confirm, crash } from './site.ts'
 
 /** What the client counts for an unconfirmed message, besides its payload. */
 const OVERHEAD_BYTES = 64

@@ -1,8 +1,8 @@
 import t from 'tap'
+import { startScripted } from '../helpers/client/connect.ts'
+import { Sender, start } from '../helpers/client/sender.ts'
 import { MIB, retainedBy } from '../helpers/memory.ts'
 import { gate, until } from '../helpers/until.ts'
-import { startScripted } from '../client/helpers.ts'
-import { Sender, start } from './sender.ts'
 
 const MESSAGES = 200
 /** Each call returns a string of its own, of 100 kB. */

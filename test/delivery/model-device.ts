@@ -2,8 +2,8 @@ import { WebSocket } from 'ws'
 import {
   ClientError, connect, createApi, ReplyError, type Client, type ClientOptions, type LostReason
 } from '../../src/client/index.ts'
+import { INVALID } from '../helpers/client/site.ts'
 import { pick, type Random } from '../helpers/random.ts'
-import { INVALID } from './site.ts'
 
 export const MAX_MESSAGE_BYTES = 1000
 

@@ -1,9 +1,9 @@
 import type { WebsockOptions } from '../../src/index.ts'
+import { confirm, crash, JOB, type Context } from '../helpers/client/site.ts'
+import { procedure } from '../helpers/procedures/server.ts'
 import type { Random } from '../helpers/random.ts'
 import { addUntyped, startServer, type Teardown, type TestServer } from '../helpers/server.ts'
-import { procedure } from '../procedures/server.ts'
 import { MAX_MESSAGE_BYTES, type Device, type Task } from './model-device.ts'
-import { confirm, crash, JOB, type Context } from './site.ts'
 
 /** What the nodes of a round share. */
 export interface World {

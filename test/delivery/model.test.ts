@@ -1,13 +1,13 @@
 // The promise under random faults: each message is handled once, or its sender is told.
 // A round runs on a frozen clock. FUZZ_SEED repeats its choices, and FUZZ_RUNS sets the rounds.
 import type { Test } from 'tap'
-import { fixClientTime } from '../client/memory-route.ts'
-import { replace } from '../client/simulation.ts'
+import { fixClientTime } from '../helpers/client/memory-route.ts'
+import { replace } from '../helpers/client/simulation.ts'
+import { exactTest as test, type FrozenClock } from '../helpers/frozen-clock.ts'
 import { takeRandomTurns } from '../helpers/one-turn.ts'
 import { FUZZ_SEED, pick, randomFrom, runs, type Random } from '../helpers/random.ts'
 import { CAMPAIGN } from '../helpers/scale.ts'
 import { turns } from '../helpers/until.ts'
-import { exactTest as test, type FrozenClock } from '../pubsub/frozen-clock.ts'
 import { Device, type Fate } from './model-device.ts'
 import { startNode, type World } from './model-node.ts'
 

@@ -1,11 +1,11 @@
 // A waiting message is sent only into the state for which it was made.
 import { connect, type ClientError } from '../../src/client/index.ts'
-import { replace } from '../client/simulation.ts'
+import { Sender, settle, type Options } from '../helpers/client/sender.ts'
+import { replace } from '../helpers/client/simulation.ts'
+import { crash, INVALID, Site, type SiteSpec } from '../helpers/client/site.ts'
+import { test } from '../helpers/frozen-clock.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { turns, until } from '../helpers/until.ts'
-import { test } from '../pubsub/frozen-clock.ts'
-import { Sender, settle, type Options } from './sender.ts'
-import { crash, INVALID, Site, type SiteSpec } from './site.ts'
 
 type OnOpen = (sender: Sender, index: number) => unknown
 

@@ -1,10 +1,10 @@
 // Which connections reset the backoff and the count of `giveUp`.
 import type { Test } from 'tap'
-import { replace } from '../client/simulation.ts'
+import { range, Sender, type Options } from '../helpers/client/sender.ts'
+import { replace } from '../helpers/client/simulation.ts'
+import { crash, INVALID, Site, type SiteSpec } from '../helpers/client/site.ts'
+import { test } from '../helpers/frozen-clock.ts'
 import { gate, until } from '../helpers/until.ts'
-import { test } from '../pubsub/frozen-clock.ts'
-import { range, Sender, type Options } from './sender.ts'
-import { crash, INVALID, Site, type SiteSpec } from './site.ts'
 
 const EVEN_JOBS_FAIL = { script: { 2: crash, 4: crash, 6: crash } }
 const SLOW_MS = 6000

@@ -1,10 +1,10 @@
 // How the application learns of a loss.
-import { replace } from '../client/simulation.ts'
+import { range, Sender, start, type Options } from '../helpers/client/sender.ts'
+import { replace } from '../helpers/client/simulation.ts'
+import { crash, INVALID, Site } from '../helpers/client/site.ts'
+import { test } from '../helpers/frozen-clock.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { turns, until } from '../helpers/until.ts'
-import { test } from '../pubsub/frozen-clock.ts'
-import { range, Sender, start, type Options } from './sender.ts'
-import { crash, INVALID, Site } from './site.ts'
 
 const WARNING = 'fastify-websock: messages may not have been handled; set onDrop and onLost'
 const NO_CALLBACKS = { onDrop: undefined, onLost: undefined } as unknown as Options

@@ -1,9 +1,9 @@
-import { pass } from '../connection/shutdown-helpers.ts'
+import { range, Sender, settle, start } from '../helpers/client/sender.ts'
+import { Site, type SiteSpec } from '../helpers/client/site.ts'
+import { test, type FrozenClock } from '../helpers/frozen-clock.ts'
 import type { Teardown } from '../helpers/server.ts'
+import { pass } from '../helpers/shutdown.ts'
 import { gate, turns, until } from '../helpers/until.ts'
-import { test, type FrozenClock } from '../pubsub/frozen-clock.ts'
-import { range, Sender, settle, start } from './sender.ts'
-import { Site, type SiteSpec } from './site.ts'
 
 /** Half of the default `terminateTimeoutMs`. */
 const HALF_TIME_MS = 2500

@@ -4,13 +4,13 @@ import type { FastifyInstance } from 'fastify'
 import t from 'tap'
 import { WebSocket } from 'ws'
 import { PollingWebSocket } from '../../src/client/polling/index.ts'
-import { startScripted } from '../client/helpers.ts'
 import { connect } from '../helpers/client.ts'
+import { startScripted } from '../helpers/client/connect.ts'
+import { Sender, start } from '../helpers/client/sender.ts'
+import { crash } from '../helpers/client/site.ts'
+import { test as frozenTest } from '../helpers/frozen-clock.ts'
 import { startServer } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
-import { test as frozenTest } from '../pubsub/frozen-clock.ts'
-import { Sender, start } from './sender.ts'
-import { crash } from './site.ts'
 
 const queryOf = ({ url }: WebSocket): string => new URL(url).search
 

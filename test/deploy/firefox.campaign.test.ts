@@ -1,7 +1,7 @@
 // Firefox has no `freeze` event, and closes the WebSockets of a page when a navigation starts.
 import t from 'tap'
-import { Firefox } from '../example/firefox.ts'
 import { skipWithout } from '../helpers/browser.ts'
+import { Firefox } from '../helpers/browser/firefox.ts'
 import {
   leaveDuringShutdown, PATTERNS, restartUnderTraffic, TRANSPORTS, type Departure, type OpenTab
 } from './browser-scenarios.ts'

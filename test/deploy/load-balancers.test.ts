@@ -1,8 +1,8 @@
 // The advice for load balancers that CI cannot run. traefik.hand.test.ts uses a real Traefik.
 import t from 'tap'
 import { parse } from 'yaml'
-import { findCodeBlock } from '../example/helpers.ts'
 import { connect } from '../helpers/client.ts'
+import { findCodeBlock } from '../helpers/example/plugins.ts'
 import { startSessionServer, TRAEFIK_CONFIG } from './sessions.ts'
 
 void t.test('a session is saved with the header for Traefik, and not with wss', async (t) => {

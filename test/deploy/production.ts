@@ -4,10 +4,10 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { buildSync } from 'esbuild'
 import type { EngineStats } from '../../src/server/telemetry/stats.ts'
-import { PRODUCTION_APP, readPage, ROOT } from '../docs/pages.ts'
 import type { Fault } from '../fixtures/production-routes.ts'
-import { killAtExit, ServerProcess } from '../helpers/server-process.ts'
+import { PRODUCTION_APP, readPage, ROOT } from '../helpers/manual/pages.ts'
 import type { LogLine, Teardown } from '../helpers/server.ts'
+import { killAtExit, ServerProcess } from '../helpers/server-process.ts'
 
 const FIXTURES = join(import.meta.dirname, '../fixtures')
 const SLEEP_IMPORT = "import { setTimeout as sleep } from 'node:timers/promises'"

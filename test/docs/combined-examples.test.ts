@@ -4,15 +4,17 @@ import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod
 import t from 'tap'
 import { z } from 'zod'
 import { createCaller } from '../../src/index.ts'
-import { apiOf, findCodeBlock, joinRoom, loadPlugin, openClient } from '../example/helpers.ts'
 import { loadBuilt } from '../helpers/built.ts'
 import { connect } from '../helpers/client.ts'
+import {
+  apiOf, findCodeBlock, joinRoom, loadPlugin, openClient
+} from '../helpers/example/plugins.ts'
+import { readPage } from '../helpers/manual/pages.ts'
+import { procedure } from '../helpers/manual/procedure-blocks.ts'
+import { runBlock, runCode } from '../helpers/manual/run-block.ts'
 import { buildApp, listen, startServer, type App, type Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
-import { readPage } from './pages.ts'
-import { procedure } from './procedure-blocks.ts'
 import { loadModule } from './published-code.ts'
-import { runBlock, runCode } from './run-block.ts'
 
 const { asyncapi } = loadBuilt('fastify-websock/asyncapi')
 

@@ -1,4 +1,4 @@
-import { readPage } from './pages.ts'
+import { readPage } from '../helpers/manual/pages.ts'
 
 const NAMED_IMPORTS = /^(import [^'{]*\{)([^}]*)(?=\} from )/gm
 

@@ -1,7 +1,7 @@
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { linksOf, PACKED_PAGES, readPage, RECIPES, ROOT } from './pages.ts'
+import { linksOf, PACKED_PAGES, readPage, RECIPES, ROOT } from '../helpers/manual/pages.ts'
 
 void t.test('links lead to existing files and headings', async (t) => {
   const pages = [...PACKED_PAGES, 'CONTRIBUTING.md', 'RELEASING.md']

@@ -1,13 +1,13 @@
 import t, { type Test } from 'tap'
 import { WebSocket } from 'ws'
-import { apiOf, joinRoom, openClient, untilClosed } from '../example/helpers.ts'
 import { startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
+import { apiOf, joinRoom, openClient, untilClosed } from '../helpers/example/plugins.ts'
 import { startProxy, type Proxy } from '../helpers/proxy.ts'
 import type { TestServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
-import type { Library } from './one-app-chat.ts'
 import { startNode, type Deployment } from './one-app.ts'
+import type { Library } from './one-app-chat.ts'
 import { inboxOf, readChecklist } from './published-code.ts'
 
 // An office uses an app that is made of several pages of the manual. All users share one address,

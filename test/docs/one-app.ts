@@ -2,13 +2,13 @@ import Fastify, { type FastifyRequest } from 'fastify'
 import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
 import { createClient } from 'redis'
 import { loadBuilt } from '../helpers/built.ts'
+import { readPage } from '../helpers/manual/pages.ts'
 import {
   listen, type App, type LogLine, type Teardown, type TestServer
 } from '../helpers/server.ts'
-import { logOut, readRevocableHandler } from './kicking.ts'
 import { createChat, type Library } from './one-app-chat.ts'
-import { readPage } from './pages.ts'
 import { inboxOf, loadModule, readChecklist, readRoute } from './published-code.ts'
+import { logOut, readRevocableHandler } from './reference/kicking.ts'
 
 // The login recipe imports the built package, so the rest of its app must too.
 const { createProcedure, typed } = loadBuilt('fastify-websock')

@@ -2,11 +2,11 @@
 import t from 'tap'
 import { createApi, joinRoom } from '../../src/client/index.ts'
 import { topic, typed } from '../../src/index.ts'
-import { openClient } from '../example/helpers.ts'
+import { openClient } from '../helpers/example/plugins.ts'
+import { brief, procedure, start, statusError } from '../helpers/procedures/server.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { startUntyped, type Teardown } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
-import { brief, procedure, start, statusError } from '../procedures/server.ts'
 
 const KEEP = { messages: 100, ms: 60_000 }
 

@@ -2,9 +2,9 @@ import { compileFunction } from 'node:vm'
 import { transformSync } from 'esbuild'
 import type { FastifyPluginAsync } from 'fastify'
 import type { WebsockOptions } from '../../src/index.ts'
-import type { Listen } from '../example/sockets.ts'
 import { loadBuilt } from '../helpers/built.ts'
 import { buildApp, type Teardown } from '../helpers/server.ts'
+import type { Listen } from '../helpers/sockets.ts'
 import { until } from '../helpers/until.ts'
 
 /** Serves a `ts route` block at `/`. `scope` has the values of the names that it uses. */

@@ -12,7 +12,7 @@ import {
 import { channels } from '../../src/server/telemetry/channels.ts'
 import { CONNECTION_LOG_FIELDS } from '../../src/server/options/log-fields.ts'
 import { closeCodes } from '../../src/wire/close-codes.ts'
-import { PACKED_PAGES, readPage, ROOT, tableUnder } from './pages.ts'
+import { PACKED_PAGES, readPage, ROOT, tableUnder } from '../helpers/manual/pages.ts'
 
 void t.test('the error reference lists exactly the error codes and statuses', async (t) => {
   const documented = [...readPage('docs/reference/errors.md')

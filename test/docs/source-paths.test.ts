@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import t from 'tap'
-import { ROOT } from './pages.ts'
+import { ROOT } from '../helpers/manual/pages.ts'
 
 /** Such as plugin/route.ts, but not the end of a pattern or of a package's path. */
 const FILE = /(?<![\w./@*-])(?:\.\.\/)*[\w-][\w./-]*\.tsx?(?![\w*])/g

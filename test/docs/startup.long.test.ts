@@ -4,8 +4,8 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { transform } from 'esbuild'
 import t from 'tap'
+import { PACKED_PAGES, readPage, ROOT } from '../helpers/manual/pages.ts'
 import { fillFragment } from './fragment.ts'
-import { PACKED_PAGES, readPage, ROOT } from './pages.ts'
 
 // A route that compiles can still be rejected at startup, for example because its schema and its
 // handler disagree. So this test starts the app of every block that is marked `ts app`.

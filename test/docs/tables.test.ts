@@ -1,5 +1,5 @@
 import t from 'tap'
-import { PACKED_PAGES, readPage } from './pages.ts'
+import { PACKED_PAGES, readPage } from '../helpers/manual/pages.ts'
 
 void t.test('every table has exactly one header row', async (t) => {
   const tables = PACKED_PAGES.flatMap((page) =>

@@ -1,7 +1,7 @@
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { PACKED_PAGES, readPage, RECIPES, ROOT } from './pages.ts'
+import { PACKED_PAGES, readPage, RECIPES, ROOT } from '../helpers/manual/pages.ts'
 import { inboxOf } from './published-code.ts'
 
 // Readers copy several examples into one app, where all routes share the names of topics.

@@ -3,10 +3,10 @@ import { natsEngine } from '../../src/engines/nats-engine.ts'
 import { redisEngine } from '../../src/engines/redis-engine.ts'
 import type { EngineNode } from '../../src/testing/engines/node.ts'
 import { startNats, startRedis } from '../helpers/brokers.ts'
+import { assertComesBack, openNats, startEngine } from '../helpers/brokers/engines.ts'
+import { connectAdmin, REDIS_CLIENTS } from '../helpers/brokers/redis-clients.ts'
 import { skipWithout } from '../helpers/browser.ts'
-import { assertComesBack, openNats, startEngine } from '../helpers/engines.ts'
 import { startProxy, type Proxy as TcpProxy } from '../helpers/proxy.ts'
-import { connectAdmin, REDIS_CLIENTS } from '../helpers/redis-clients.ts'
 
 /** The documented time limit for detecting an unresponsive broker. */
 const DETECTION_SECONDS = 10

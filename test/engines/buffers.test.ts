@@ -4,12 +4,12 @@ import { redisEngine } from '../../src/engines/redis-engine.ts'
 import type { EngineLog } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { startRedis } from '../helpers/brokers.ts'
+import { startEngine } from '../helpers/brokers/engines.ts'
+import { KEEP } from '../helpers/brokers/logs.ts'
 import { skipWithout } from '../helpers/browser.ts'
-import { startEngine } from '../helpers/engines.ts'
 import { exhaustBufferPool, KIB, MIB, retainedBy } from '../helpers/memory.ts'
 import { turns } from '../helpers/until.ts'
 import { ENGINE_KINDS } from './kinds.ts'
-import { KEEP } from './logs.ts'
 
 const FILLS = [1, 2, 3, 4, 5, 6]
 const EXPECTED = FILLS.map((fill) => [fill])

@@ -3,7 +3,7 @@ import { mock } from 'node:test'
 import {
   engineConformance, type EngineCase, type EngineHarness
 } from '../../src/testing/engines/index.ts'
-import { replace } from '../client/simulation.ts'
+import { replace } from '../helpers/client/simulation.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { turns } from '../helpers/until.ts'
 

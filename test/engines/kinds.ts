@@ -4,11 +4,11 @@ import { redisEngine } from '../../src/engines/redis-engine.ts'
 import type { Engine } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { createFolder, startNats, startRedis } from '../helpers/brokers.ts'
+import { openNats } from '../helpers/brokers/engines.ts'
+import { Database, skipWithoutLocal } from '../helpers/brokers/local-nodes.ts'
+import { REDIS_CLIENTS } from '../helpers/brokers/redis-clients.ts'
 import { skipWithout } from '../helpers/browser.ts'
-import { openNats } from '../helpers/engines.ts'
-import { REDIS_CLIENTS } from '../helpers/redis-clients.ts'
 import type { Teardown } from '../helpers/server.ts'
-import { Database, skipWithoutLocal } from './local-nodes.ts'
 
 interface Kind {
   readonly name: string

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { EngineNode } from '../../src/testing/engines/node.ts'
-import { DOWN, runConformance, startEngine } from '../helpers/engines.ts'
+import { DOWN, runConformance, startEngine } from '../helpers/brokers/engines.ts'
 
 void t.test('a memory network conforms', (t) => {
   const network = new MemoryNetwork({ log: true })

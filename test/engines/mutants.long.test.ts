@@ -5,9 +5,9 @@ import {
   engineConformance, MemoryNetwork, type EngineHarness
 } from '../../src/testing/engines/index.ts'
 import { startRedis } from '../helpers/brokers.ts'
+import { natsHarness, redisHarness } from '../helpers/brokers/engines.ts'
+import { connectAdmin, REDIS_CLIENTS } from '../helpers/brokers/redis-clients.ts'
 import { skipWithout } from '../helpers/browser.ts'
-import { natsHarness, redisHarness } from '../helpers/engines.ts'
-import { connectAdmin, REDIS_CLIENTS } from '../helpers/redis-clients.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { withFakeClock } from './frozen-broker.ts'
 

@@ -1,7 +1,7 @@
 import Fastify from 'fastify'
 import t from 'tap'
 import websock from '../../src/index.ts'
-import { readNumbers, join, room, startRooms } from '../helpers/kept-rooms.ts'
+import { readNumbers, join, room, startRooms } from '../helpers/pubsub/kept-rooms.ts'
 import { until } from '../helpers/until.ts'
 import { ENGINE_KINDS } from './kinds.ts'
 

@@ -3,10 +3,10 @@ import { setTimeout as later } from 'node:timers/promises'
 import type { Page } from 'playwright-core'
 import t from 'tap'
 import { openPage, skipWithout } from '../helpers/browser.ts'
+import { loadPlugin, startPlugin } from '../helpers/example/plugins.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { FUZZ_SEED, pick, randomFrom } from '../helpers/random.ts'
 import type { Teardown, TestServer } from '../helpers/server.ts'
-import { loadPlugin, startPlugin } from './helpers.ts'
 
 type Confirm = (text: string) => Promise<boolean>
 type Model = (prompt: string, signal: AbortSignal, confirm: Confirm) => AsyncIterable<string>

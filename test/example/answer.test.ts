@@ -3,9 +3,9 @@ import { mock } from 'node:test'
 import t from 'tap'
 import { loadExample } from '../helpers/built.ts'
 import { connect, type Client } from '../helpers/client.ts'
+import { createNetwork, startPlugin } from '../helpers/example/plugins.ts'
 import type { Teardown, TestServer } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
-import { createNetwork, startPlugin } from './helpers.ts'
 
 type Confirm = (text: string) => Promise<boolean>
 type Model = (signal: AbortSignal, confirm: Confirm) => AsyncIterable<string>

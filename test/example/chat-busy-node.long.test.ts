@@ -2,15 +2,15 @@
 import t, { type Test } from 'tap'
 import { natsEngine } from '../../src/engines/nats-engine.ts'
 import { startRedis } from '../helpers/brokers.ts'
+import { natsHarness, openNats } from '../helpers/brokers/engines.ts'
+import { connectAdmin } from '../helpers/brokers/redis-clients.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { loadExample } from '../helpers/built.ts'
-import { startBusyNode, type BusyNode } from '../helpers/busy-node.ts'
 import { connect, type Client } from '../helpers/client.ts'
-import { natsHarness, openNats } from '../helpers/engines.ts'
-import { connectAdmin } from '../helpers/redis-clients.ts'
+import { apiOf, loadPlugin, openClient } from '../helpers/example/plugins.ts'
+import { startBusyNode, type BusyNode } from '../helpers/pubsub/busy-node.ts'
 import type { App } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
-import { apiOf, loadPlugin, openClient } from './helpers.ts'
 
 const REDIS = { skip: skipWithout('redis-server') }
 const NATS = { skip: skipWithout('nats-server') }

@@ -3,9 +3,9 @@ import { startNats } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { connect, type Client } from '../helpers/client.ts'
 import { startExample } from '../helpers/example.ts'
+import { createNetwork, openClient, startPlugin } from '../helpers/example/plugins.ts'
+import { test } from '../helpers/frozen-clock.ts'
 import { until } from '../helpers/until.ts'
-import { test } from '../pubsub/frozen-clock.ts'
-import { createNetwork, openClient, startPlugin } from './helpers.ts'
 
 const LEAVE_DELAY_MS = 3000
 

@@ -1,7 +1,7 @@
 import type { Test } from 'tap'
 import { connect, type Client } from '../helpers/client.ts'
-import { test } from '../pubsub/frozen-clock.ts'
-import { startPlugin } from './helpers.ts'
+import { startPlugin } from '../helpers/example/plugins.ts'
+import { test } from '../helpers/frozen-clock.ts'
 
 const PATH = '/ws/connection_timer'
 

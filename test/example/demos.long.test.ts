@@ -5,10 +5,10 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import t, { type Test } from 'tap'
 import { startNats, startRedis } from '../helpers/brokers.ts'
+import { startPostgres } from '../helpers/brokers/postgres.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { connect, connectAndSend, refused, type Client } from '../helpers/client.ts'
 import { startExample } from '../helpers/example.ts'
-import { startPostgres } from '../helpers/postgres.ts'
 
 /** Shared by the tests that do not stop their server. */
 const example = startExample(t)

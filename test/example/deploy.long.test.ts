@@ -3,8 +3,8 @@ import { findFreePort, startRedis } from '../helpers/brokers.ts'
 import { openPage, skipWithout } from '../helpers/browser.ts'
 import { connect } from '../helpers/client.ts'
 import { startExample } from '../helpers/example.ts'
+import { apiOf, joinRoom, openClient } from '../helpers/example/plugins.ts'
 import { until } from '../helpers/until.ts'
-import { apiOf, joinRoom, openClient } from './helpers.ts'
 
 const withRedis = { skip: skipWithout('redis-server'), timeout: 120_000 }
 

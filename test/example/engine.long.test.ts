@@ -5,12 +5,12 @@ import { inspect, promisify } from 'node:util'
 import t, { type Test } from 'tap'
 import type { Engine } from '../../src/index.ts'
 import { createFolder, startNats } from '../helpers/brokers.ts'
+import { startEngine } from '../helpers/brokers/engines.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { loadExample } from '../helpers/built.ts'
-import { startEngine } from '../helpers/engines.ts'
+import { errorOf } from '../helpers/example/plugins.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { buildApp, type App } from '../helpers/server.ts'
-import { errorOf } from './helpers.ts'
 
 const SERVER = join(import.meta.dirname, '../../example/server.ts')
 

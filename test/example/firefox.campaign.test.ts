@@ -1,9 +1,9 @@
 // The main flows of the demos in Firefox, which paints and reconnects differently from Chromium.
 import t from 'tap'
 import { skipWithout } from '../helpers/browser.ts'
+import { Firefox, type FirefoxPage } from '../helpers/browser/firefox.ts'
 import { startExample } from '../helpers/example.ts'
 import { startProxy } from '../helpers/proxy.ts'
-import { Firefox, type FirefoxPage } from './firefox.ts'
 
 const options = { skip: skipWithout('firefox-esr'), timeout: 220_000 }
 const DONE = '[data-column=done] .card-title'

@@ -1,9 +1,9 @@
 // The examples that have nothing to reload keep their connections after a broker outage.
 import t from 'tap'
 import { connect } from '../helpers/client.ts'
+import { buildPluginApp, createNetwork } from '../helpers/example/plugins.ts'
 import { listen, type App } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
-import { buildPluginApp, createNetwork } from './helpers.ts'
 
 interface Example {
   readonly file: string

@@ -3,10 +3,10 @@ import type { Page } from 'playwright-core'
 import t, { type Test } from 'tap'
 import { openPage, skipWithout } from '../helpers/browser.ts'
 import { startExample } from '../helpers/example.ts'
-import { joinAs } from '../helpers/gossip.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { untilAnswered } from '../helpers/until.ts'
 import { doubleClick } from './double-click.ts'
+import { joinAs } from './gossip/server.ts'
 
 const skip = skipWithout('chromium')
 const example = startExample(t)

@@ -1,7 +1,7 @@
-// The demos' pages across a restart of their server. `gossip-form.long.test.ts` covers Gossip.
+// The demos' pages across a restart of their server. `gossip/form.long.test.ts` covers Gossip.
 import t from 'tap'
 import { skipWithout } from '../helpers/browser.ts'
-import { openWithOutage } from './outage.ts'
+import { openWithOutage } from './server-restart.ts'
 
 const skip = skipWithout('chromium')
 

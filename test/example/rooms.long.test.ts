@@ -3,9 +3,9 @@ import { createApi, joinRoom, readStream } from '../../src/client/index.ts'
 import { startNats } from '../helpers/brokers.ts'
 import { openPage, skipWithout } from '../helpers/browser.ts'
 import { startExample } from '../helpers/example.ts'
+import { createNetwork, openClient, startPlugin } from '../helpers/example/plugins.ts'
 import type { TestServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
-import { createNetwork, openClient, startPlugin } from './helpers.ts'
 
 const LOBBY = { room: 'lobby' }
 const WITH_HISTORY = { options: { hasHistory: true } }

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import t from 'tap'
 import { connect } from '../helpers/client.ts'
-import { startPlugin } from './helpers.ts'
+import { startPlugin } from '../helpers/example/plugins.ts'
 
 const ask = (prompt: string): string => JSON.stringify({ event: 'ask', prompt })
 

@@ -1,8 +1,8 @@
 import type { FastifyPluginAsync } from 'fastify'
 import t from 'tap'
 import { loadExample } from '../helpers/built.ts'
+import { startPlugin } from '../helpers/example/plugins.ts'
 import { startServer } from '../helpers/server.ts'
-import { startPlugin } from './helpers.ts'
 
 const secret = 'a secret of more than 32 characters'
 const db = { query: async () => ({ rows: [] }) }

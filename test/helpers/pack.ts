@@ -1,6 +1,6 @@
 import { cp, mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { PACKED_PAGES, PRODUCTION_APP, RECIPES, ROOT } from '../docs/pages.ts'
+import { PACKED_PAGES, PRODUCTION_APP, RECIPES, ROOT } from './manual/pages.ts'
 import { runNpm } from './npm.ts'
 
 /**

@@ -5,10 +5,10 @@ import { IncomingMessage } from 'node:http'
 import { connect as connectHttp2 } from 'node:http2'
 import t from 'tap'
 import websock from '../../src/index.ts'
+import { post, RawConnection, TYPE } from '../helpers/polling/server.ts'
 import {
   buildApp, echo, listen, startServer, type App, type ServerOptions, type Teardown
 } from '../helpers/server.ts'
-import { post, RawConnection, TYPE } from '../polling/helpers.ts'
 import { OTHER, otherListener, upgradeStatus } from './other-listener.ts'
 import { createStrategy, strategyOf } from './strategies.ts'
 

@@ -2,9 +2,9 @@ import t from 'tap'
 import { typed } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'
 import { MIB } from '../helpers/memory.ts'
+import { procedure, start } from '../helpers/procedures/server.ts'
 import { startServerProcess } from '../helpers/server-process.ts'
 import { gate, until } from '../helpers/until.ts'
-import { procedure, start } from '../procedures/server.ts'
 
 /** The worst case of "Memory per connection" in docs/reference/options.md. */
 const WORST_BYTES = 250 * MIB

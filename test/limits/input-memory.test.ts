@@ -2,12 +2,12 @@
 import { decode, encode } from '@msgpack/msgpack'
 import t, { type Test } from 'tap'
 import { typed, type WebsockOptions } from '../../src/index.ts'
+import { exactTest } from '../helpers/frozen-clock.ts'
 import { startManual } from '../helpers/manual-link.ts'
 import { KIB, MIB, retainedBy } from '../helpers/memory.ts'
+import { brief, procedure, start } from '../helpers/procedures/server.ts'
 import { binary, text } from '../helpers/raw.ts'
 import { gate, turns } from '../helpers/until.ts'
-import { brief, procedure, start } from '../procedures/server.ts'
-import { exactTest } from '../pubsub/frozen-clock.ts'
 
 /** Each limit is 320,000 bytes. */
 const OPTIONS = { maxMessageBytes: 10_000, maxMailboxBytes: 10_000, maxSubscriptions: 150 }

@@ -5,8 +5,8 @@ import * as v from 'valibot'
 import { z } from 'zod'
 import * as mini from 'zod/mini'
 import { typed } from '../../src/index.ts'
+import { procedure, start } from '../helpers/procedures/server.ts'
 import { startUntyped } from '../helpers/server.ts'
-import { procedure, start } from '../procedures/server.ts'
 
 const query = (input: object): object => procedure.query({ input, handler: () => 'valid' })
 

@@ -8,8 +8,8 @@ import { z } from 'zod'
 import * as mini from 'zod/mini'
 import { typed } from '../../src/index.ts'
 import { connect } from '../helpers/client.ts'
+import type { Compiler } from '../helpers/procedures/libraries.ts'
 import { addUntyped, startServer } from '../helpers/server.ts'
-import type { Compiler } from '../procedures/libraries.ts'
 
 const Remove = Type.Object({ type: Type.Literal('remove'), id: Type.Integer() })
 const Add = Type.Object({ type: Type.Literal('add') })

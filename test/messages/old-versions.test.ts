@@ -4,8 +4,8 @@ import { Type } from 'typebox'
 import { z } from 'zod'
 import * as mini from 'zod/mini'
 import { z as z3 } from 'zod/v3'
+import { procedure, start } from '../helpers/procedures/server.ts'
 import { addUntyped, startServer, startUntyped } from '../helpers/server.ts'
-import { procedure, start } from '../procedures/server.ts'
 
 const code = 'FST_WEBSOCK_INVALID_SCHEMA'
 const websocketHandler = { handleIn () {}, handleInfo () {} }

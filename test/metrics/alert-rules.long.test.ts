@@ -3,9 +3,9 @@ import { spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { readPage } from '../docs/pages.ts'
 import { createFolder } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
+import { readPage } from '../helpers/manual/pages.ts'
 
 const RULES = join(import.meta.dirname, '../../example/recipes/alerts.yml')
 const skip = skipWithout('promtool')

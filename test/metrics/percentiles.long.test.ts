@@ -4,10 +4,10 @@ import t from 'tap'
 import { createProcedure } from '../../src/index.ts'
 import { websockMetrics } from '../../src/metrics/index.ts'
 import { connect } from '../../src/testing/index.ts'
-import { readPage } from '../docs/pages.ts'
 import { skipWithout } from '../helpers/browser.ts'
-import { startPrometheus } from '../helpers/prometheus.ts'
+import { readPage } from '../helpers/manual/pages.ts'
 import { startServer } from '../helpers/server.ts'
+import { startPrometheus } from './prometheus.ts'
 
 const page = readPage('docs/deployment/observability.md')
 const skip = skipWithout('prometheus')

@@ -1,11 +1,11 @@
 import { setTimeout as wait } from 'node:timers/promises'
 import t from 'tap'
-import { readPage } from '../docs/pages.ts'
-import { skipWithout } from '../helpers/browser.ts'
 import { startRedis } from '../helpers/brokers.ts'
+import { skipWithout } from '../helpers/browser.ts'
 import { connect, refused } from '../helpers/client.ts'
 import { startExample } from '../helpers/example.ts'
-import { startPrometheus } from '../helpers/prometheus.ts'
+import { readPage } from '../helpers/manual/pages.ts'
+import { startPrometheus } from './prometheus.ts'
 
 const skip = skipWithout('prometheus') || skipWithout('redis-server')
 

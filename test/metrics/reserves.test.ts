@@ -1,10 +1,10 @@
 import { Registry } from 'prom-client'
 import { websockMetrics } from '../../src/metrics/index.ts'
+import { exactTest as test } from '../helpers/frozen-clock.ts'
 import { connectManually } from '../helpers/manual-link.ts'
 import { text } from '../helpers/raw.ts'
 import { startServer } from '../helpers/server.ts'
 import { gate, turns } from '../helpers/until.ts'
-import { exactTest as test } from '../pubsub/frozen-clock.ts'
 
 test('websocket_reserve_bytes shows the memory in use of both reserves', async (t) => {
   const registry = new Registry()

@@ -3,10 +3,10 @@ import { diContainer, fastifyAwilixPlugin } from '@fastify/awilix'
 import { asFunction } from 'awilix'
 import t, { type Test } from 'tap'
 import { createProcedure } from '../../src/index.ts'
-import { apiOf, findCodeBlock, openClient } from '../example/helpers.ts'
+import { apiOf, findCodeBlock, openClient } from '../helpers/example/plugins.ts'
+import { procedure } from '../helpers/procedures/server.ts'
 import { startServer, type Handler } from '../helpers/server.ts'
 import { turns, until } from '../helpers/until.ts'
-import { procedure } from '../procedures/server.ts'
 
 const fromState = procedure.query({ handler: (_input, { state }) => state.resolve('service') })
 

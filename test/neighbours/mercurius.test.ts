@@ -3,11 +3,11 @@ import mercurius from 'mercurius'
 import t from 'tap'
 import websock from '../../src/index.ts'
 import { ask, connect, refused } from '../helpers/client.ts'
+import { test } from '../helpers/frozen-clock.ts'
 import {
   buildApp, echo, HTTPS, listen, startServer, type App, type ServerOptions, type Teardown
 } from '../helpers/server.ts'
 import { turns, until } from '../helpers/until.ts'
-import { test } from '../pubsub/frozen-clock.ts'
 
 type Check = (info: any, next: (...verdict: any[]) => void) => unknown
 

@@ -1,12 +1,12 @@
 import fastifyPostgres from '@fastify/postgres'
 import type { PoolClient } from 'pg'
 import t from 'tap'
-import { apiOf, errorOf, openClient } from '../example/helpers.ts'
+import { startPostgres } from '../helpers/brokers/postgres.ts'
 import { skipWithout } from '../helpers/browser.ts'
-import { startPostgres } from '../helpers/postgres.ts'
+import { apiOf, errorOf, openClient } from '../helpers/example/plugins.ts'
+import { procedure } from '../helpers/procedures/server.ts'
 import { startServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
-import { procedure } from '../procedures/server.ts'
 
 void t.test('@fastify/postgres', { skip: skipWithout('postgres') }, async (t) => {
   const postgres = await startPostgres(t)

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { ask, endAfter } from '../helpers/client.ts'
-import { startNode } from '../helpers/cluster.ts'
+import { startNode } from '../helpers/pubsub/cluster.ts'
 import { startRoute } from '../helpers/server.ts'
 
 const trap = (): never => { throw new Error('trap') }

@@ -4,9 +4,9 @@ import t, { type Test } from 'tap'
 import { WebSocket } from 'ws'
 import type { WebSocketConstructor } from '../../src/client/index.ts'
 import { PollingWebSocket, withPolling } from '../../src/client/polling/index.ts'
+import { dial, startPolling } from '../helpers/polling/server.ts'
 import { echo, startServer, type TestServer } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
-import { dial, startPolling } from './helpers.ts'
 import { Proxy } from './proxy.ts'
 
 /** Like the class of a browser, it does not reveal why an upgrade has failed. */

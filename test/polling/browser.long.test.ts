@@ -4,9 +4,9 @@ import cors from '@fastify/cors'
 import { buildSync } from 'esbuild'
 import t, { type Test } from 'tap'
 import { openPage, skipWithout } from '../helpers/browser.ts'
+import { TestClock, TYPE } from '../helpers/polling/server.ts'
 import { startServer, type TestServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
-import { TestClock, TYPE } from './helpers.ts'
 
 const options = { skip: skipWithout('chromium'), timeout: 200_000 }
 

@@ -2,8 +2,8 @@ import { once } from 'node:events'
 import { connect, type ClientHttp2Session, type OutgoingHttpHeaders } from 'node:http2'
 import type { TLSSocket } from 'node:tls'
 import t from 'tap'
+import { TYPE } from '../helpers/polling/server.ts'
 import { HTTPS, startServer } from '../helpers/server.ts'
-import { TYPE } from './helpers.ts'
 
 const CHECKS: Record<string, (socket: TLSSocket) => unknown> = {
   authorized: (socket) => socket.authorized,

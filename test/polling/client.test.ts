@@ -2,9 +2,9 @@ import t, { type Test } from 'tap'
 import { PollingWebSocket } from '../../src/client/polling/index.ts'
 import { TEXT_PING } from '../../src/wire/text-ping.ts'
 import { KIB } from '../helpers/memory.ts'
+import { dial, startPolling, TYPE } from '../helpers/polling/server.ts'
 import { echo } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
-import { dial, startPolling, TYPE } from './helpers.ts'
 import { Proxy } from './proxy.ts'
 
 interface Observed {

@@ -1,8 +1,8 @@
 import t, { type Test } from 'tap'
 import { WebSocket } from 'ws'
 import { PollingWebSocket, withPolling } from '../../src/client/polling/index.ts'
+import { dial, startPolling } from '../helpers/polling/server.ts'
 import { until } from '../helpers/until.ts'
-import { dial, startPolling } from './helpers.ts'
 import { Proxy } from './proxy.ts'
 
 /** Starts a server behind a proxy, and records the `Authorization` header of each connection. */

@@ -1,8 +1,8 @@
 // What browsers and React Native do differently from Node. `browser.long.test.ts` uses Chromium.
 import t, { type Test } from 'tap'
 import { PollingWebSocket } from '../../src/client/polling/index.ts'
+import { dial, startPolling } from '../helpers/polling/server.ts'
 import { until } from '../helpers/until.ts'
-import { dial, startPolling } from './helpers.ts'
 
 /** Returns a page, and the bodies of the requests that would outlive it. */
 function fakePage (

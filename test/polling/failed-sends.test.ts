@@ -1,9 +1,11 @@
 // When the polling client retries a `send`, and when it stops.
 import type { Test } from 'tap'
 import { PollingWebSocket } from '../../src/client/polling/index.ts'
-import { exactTest as test, type FrozenClock } from '../pubsub/frozen-clock.ts'
-import { dial, startPolling } from './helpers.ts'
-import { delay, fromNode, fromProxy, Network, noResponse, withSlowBody } from './network.ts'
+import { exactTest as test, type FrozenClock } from '../helpers/frozen-clock.ts'
+import {
+  delay, fromNode, fromProxy, Network, noResponse, withSlowBody
+} from '../helpers/polling/network.ts'
+import { dial, startPolling } from '../helpers/polling/server.ts'
 
 const PING = { intervalMs: 500, timeoutMs: 1000 }
 /** Longer than the timeout of a request and all its retries. */

@@ -5,12 +5,10 @@ import { WebSocket } from 'ws'
 import type { UrlFunction } from '../../src/client/types.ts'
 import { withPolling, type WebSocketWithPolling } from '../../src/client/polling/index.ts'
 import websock from '../../src/index.ts'
-import {
-  buildApp, echo, listen, startRoute, type App, type TestServer
-} from '../helpers/server.ts'
+import { dial, startPolling, type Recorded } from '../helpers/polling/server.ts'
+import { SkippingClock } from '../helpers/pubsub/kept-nodes.ts'
+import { buildApp, echo, listen, startRoute, type App, type TestServer } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
-import { SkippingClock } from '../pubsub/kept-helpers.ts'
-import { dial, startPolling, type Recorded } from './helpers.ts'
 import { Proxy } from './proxy.ts'
 
 function dialWithFallback (

@@ -1,9 +1,9 @@
 import t from 'tap'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
+import { dial, startPolling } from '../helpers/polling/server.ts'
 import { FUZZ_SEED, pick, randomFrom } from '../helpers/random.ts'
 import { echo } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
-import { dial, startPolling } from './helpers.ts'
 import { FAULTS, Proxy, type Fault } from './proxy.ts'
 
 const CLIENTS = 4

@@ -1,9 +1,9 @@
 import t from 'tap'
 import { connect } from '../helpers/client.ts'
 import { KIB, MIB } from '../helpers/memory.ts'
+import { dial, falseToken, headOf, openSocket, RawConnection } from '../helpers/polling/server.ts'
 import { startServerProcess } from '../helpers/server-process.ts'
 import { until } from '../helpers/until.ts'
-import { dial, falseToken, headOf, openSocket, RawConnection } from './helpers.ts'
 
 void t.test('nodes with a heap of 64 MiB serve their clients during a flood', async (t) => {
   const flags = ['--max-old-space-size=64', '--expose-gc']

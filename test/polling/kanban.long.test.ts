@@ -1,13 +1,13 @@
 // The kanban board in Chromium, behind an nginx that strips Upgrade and alternates between two
 // nodes. Each node has boards of its own, so there is one user, whose connection is on one of them.
 import t from 'tap'
-import { openAs } from '../example/kanban-tab.ts'
 import { findFreePort, startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { startExample } from '../helpers/example.ts'
+import { openAs } from '../helpers/example/kanban-tab.ts'
+import { TYPE } from '../helpers/polling/server.ts'
+import { startNginx } from '../helpers/proxy/nginx.ts'
 import { until } from '../helpers/until.ts'
-import { TYPE } from './helpers.ts'
-import { startNginx } from './nginx.ts'
 
 const skip = skipWithout('chromium') || skipWithout('nginx') || skipWithout('redis-server')
 const DONE = '[data-column=done] .card-title'

@@ -2,13 +2,13 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Test } from 'tap'
 import { PollingWebSocket } from '../../src/client/polling/index.ts'
-import { FUZZ_SEED, pick, randomFrom, runs, type Random } from '../helpers/random.ts'
-import { CAMPAIGN } from '../helpers/scale.ts'
-import { exactTest as test } from '../pubsub/frozen-clock.ts'
-import { dial, startPolling } from './helpers.ts'
+import { exactTest as test } from '../helpers/frozen-clock.ts'
 import {
   delay, fromNode, fromProxy, Network, noResponse, withSlowBody, type Exchange
-} from './network.ts'
+} from '../helpers/polling/network.ts'
+import { dial, startPolling } from '../helpers/polling/server.ts'
+import { FUZZ_SEED, pick, randomFrom, runs, type Random } from '../helpers/random.ts'
+import { CAMPAIGN } from '../helpers/scale.ts'
 
 const { numRuns: RUNS } = runs(CAMPAIGN ? 150 : 6)
 const STEPS = 30

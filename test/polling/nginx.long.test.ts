@@ -5,10 +5,10 @@ import websock from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { findFreePort } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
+import { dial } from '../helpers/polling/server.ts'
+import { startNginx } from '../helpers/proxy/nginx.ts'
 import { buildApp, echo, type App } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
-import { dial } from './helpers.ts'
-import { startNginx } from './nginx.ts'
 
 const skip = skipWithout('nginx')
 

@@ -1,7 +1,7 @@
 import cors, { type FastifyCorsOptions } from '@fastify/cors'
 import t, { type Test } from 'tap'
+import { post, TYPE } from '../helpers/polling/server.ts'
 import { echo, startServer, type TestServer } from '../helpers/server.ts'
-import { post, TYPE } from './helpers.ts'
 
 const origin = 'https://other.example'
 const polling = { websocketOptions: { longPolling: true }, websocketHandler: echo }

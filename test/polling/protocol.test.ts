@@ -7,11 +7,11 @@ import websock from '../../src/index.ts'
 import { findInternals } from '../../src/server/plugin/plugin.ts'
 import { closeFrame, frame, text } from '../helpers/frames.ts'
 import { KIB } from '../helpers/memory.ts'
-import { buildApp, echo, listen, type Handler } from '../helpers/server.ts'
-import { gate, until } from '../helpers/until.ts'
 import {
   headOf, openSocket, post, RawConnection, startPolling, TestClock, textsOf, TYPE
-} from './helpers.ts'
+} from '../helpers/polling/server.ts'
+import { buildApp, echo, listen, type Handler } from '../helpers/server.ts'
+import { gate, until } from '../helpers/until.ts'
 
 void t.test('open returns a token, the subprotocol and the cookies of hooks', async (t) => {
   const { app } = buildApp(t)

@@ -4,8 +4,8 @@ import {
 } from 'node:http'
 import { connect, type AddressInfo } from 'node:net'
 import type { Duplex } from 'node:stream'
+import type { Answer } from '../helpers/polling/server.ts'
 import type { Teardown } from '../helpers/server.ts'
-import type { Answer } from './helpers.ts'
 
 export const FAULTS = [
   'lose the request', 'lose the response', 'cut the response', 'repeat later', 'time out',

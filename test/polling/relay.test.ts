@@ -5,12 +5,12 @@ import { connect } from '../helpers/client.ts'
 import { closeFrame, text } from '../helpers/frames.ts'
 import { KIB, MIB } from '../helpers/memory.ts'
 import {
+  falseToken, post, RawConnection, startPolling, TestClock, textsOf, type Answer
+} from '../helpers/polling/server.ts'
+import {
   echo, startRoute, type Handler, type ServerOptions, type TestServer
 } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
-import {
-  falseToken, post, RawConnection, startPolling, TestClock, textsOf, type Answer
-} from './helpers.ts'
 
 /** A node whose messages to single nodes are passed to `fault` instead of the broker. */
 interface Node extends TestServer {

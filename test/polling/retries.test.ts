@@ -1,9 +1,9 @@
 // The requests of the polling client, on a fake clock and with a scripted `fetch`.
 import type { Test } from 'tap'
 import { PollingWebSocket } from '../../src/client/polling/index.ts'
+import { test } from '../helpers/frozen-clock.ts'
+import { TYPE } from '../helpers/polling/server.ts'
 import { until } from '../helpers/until.ts'
-import { test } from '../pubsub/frozen-clock.ts'
-import { TYPE } from './helpers.ts'
 
 function respond (status: number, body = ''): Response {
   return new Response(body, { status, headers: { 'content-type': TYPE } })

@@ -4,11 +4,11 @@ import t from 'tap'
 import { websockMetrics } from '../../src/metrics/index.ts'
 import { captureBuiltin } from '../helpers/builtins.ts'
 import { closeFrame, text } from '../helpers/frames.ts'
-import { echo, startRoute, startServer } from '../helpers/server.ts'
-import { until } from '../helpers/until.ts'
 import {
   falseToken, headOf, openSocket, post, RawConnection, startPolling, TYPE
-} from './helpers.ts'
+} from '../helpers/polling/server.ts'
+import { echo, startRoute, startServer } from '../helpers/server.ts'
+import { until } from '../helpers/until.ts'
 
 const websock = { drain: { timeoutMs: 50 } }
 const polling = { websocketOptions: { longPolling: true }, websocketHandler: echo }

@@ -2,9 +2,9 @@ import { Gauge, Registry } from 'prom-client'
 import t from 'tap'
 import { websockMetrics } from '../../src/metrics/index.ts'
 import { connect } from '../helpers/client.ts'
+import { dial, post } from '../helpers/polling/server.ts'
 import { echo, startServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
-import { dial, post } from './helpers.ts'
 
 void t.test('the log, the stats and the metrics show the transport', async (t) => {
   const registry = new Registry()

@@ -1,6 +1,6 @@
 import t from 'tap'
+import { procedure, start } from '../helpers/procedures/server.ts'
 import { gate } from '../helpers/until.ts'
-import { procedure, start } from './server.ts'
 
 void t.test('a mutation does not start in the same tick as the last cleanup', async (t) => {
   let isLocked = false

@@ -1,7 +1,7 @@
 import { mock } from 'node:test'
 import t, { type Test } from 'tap'
+import { messagesOf, procedure, start } from '../helpers/procedures/server.ts'
 import { gate, turns } from '../helpers/until.ts'
-import { messagesOf, procedure, start } from './server.ts'
 
 const TIMEOUT_MS = 60_000
 

@@ -1,6 +1,6 @@
 import t, { type Test } from 'tap'
+import { aborted, procedure, start, type RouteSpec } from '../helpers/procedures/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
-import { aborted, procedure, start, type RouteSpec } from './server.ts'
 
 type Middleware = (input: unknown, call: any) => unknown
 

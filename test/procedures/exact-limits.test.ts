@@ -1,10 +1,10 @@
 import root, { type Test } from 'tap'
 import { typed, type WebsockOptions } from '../../src/index.ts'
+import { exactTest as test } from '../helpers/frozen-clock.ts'
 import { startManual } from '../helpers/manual-link.ts'
+import { aborted, brief, procedure } from '../helpers/procedures/server.ts'
 import { text } from '../helpers/raw.ts'
 import { gate, turns, watchProcess } from '../helpers/until.ts'
-import { exactTest as test } from '../pubsub/frozen-clock.ts'
-import { aborted, brief, procedure } from './server.ts'
 
 async function start (t: Test, procedures: object, options: WebsockOptions = {}) {
   const connected =

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import t from 'tap'
+import { aborted, brief, procedure, start, statusError } from '../helpers/procedures/server.ts'
 import { until } from '../helpers/until.ts'
-import { aborted, brief, procedure, start, statusError } from './server.ts'
 
 const open = procedure.join({
   input: { type: 'string', maxLength: 8 },

@@ -1,8 +1,8 @@
 import { EventEmitter } from 'node:events'
 import t from 'tap'
 import { z } from 'zod'
+import { brief, connectPeer, messagesOf, procedure, start } from '../helpers/procedures/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
-import { brief, connectPeer, messagesOf, procedure, start } from './server.ts'
 
 type Send = (message: unknown) => void
 

@@ -1,8 +1,8 @@
 import t from 'tap'
 import { typed } from '../../src/index.ts'
+import { aborted, brief, procedure, start, statusError } from '../helpers/procedures/server.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
-import { aborted, brief, procedure, start, statusError } from './server.ts'
 
 /** Starts one procedure of each kind. Each records its events, and waits for `proceed`. */
 async function startWaiting (t: Teardown) {

@@ -1,9 +1,9 @@
 import { createHook } from 'node:async_hooks'
 import t from 'tap'
 import type { WebsocketOptions } from '../../src/index.ts'
+import { aborted, brief, procedure, start } from '../helpers/procedures/server.ts'
 import type { Teardown } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
-import { aborted, brief, procedure, start } from './server.ts'
 
 /** Starts a query and a stream that wait until the test finishes them by their ref. */
 async function startWaiting (t: Teardown, options: WebsocketOptions) {

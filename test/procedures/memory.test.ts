@@ -1,8 +1,8 @@
 import t from 'tap'
 import { typed } from '../../src/index.ts'
 import { KIB, MIB, retainedBy } from '../helpers/memory.ts'
+import { aborted, procedure, start } from '../helpers/procedures/server.ts'
 import { gate, until } from '../helpers/until.ts'
-import { aborted, procedure, start } from './server.ts'
 
 void t.test('calls do not retain an oversized `since`', async (t) => {
   const watch = procedure.join({ handler () {} })

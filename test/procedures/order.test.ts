@@ -1,7 +1,7 @@
 import t from 'tap'
 import { topic, typed } from '../../src/index.ts'
+import { aborted, brief, procedure, start, statusError } from '../helpers/procedures/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
-import { aborted, brief, procedure, start, statusError } from './server.ts'
 
 void t.test('calls start in order, and only serial ones hold the mailbox', async (t) => {
   const started: string[] = []

@@ -1,7 +1,7 @@
 // Procedures of every kind for the random test. They wait until it resumes them, and record what
 // the library does to them.
 import { topic, typed } from '../../src/index.ts'
-import { aborted, procedure, statusError } from './server.ts'
+import { aborted, procedure, statusError } from '../helpers/procedures/server.ts'
 
 /** The input of every procedure. */
 export interface Plan {

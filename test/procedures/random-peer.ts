@@ -1,4 +1,4 @@
-import type { Peer } from './server.ts'
+import type { Peer } from '../helpers/procedures/server.ts'
 
 interface SentCall {
   readonly kind: 'join' | 'stream' | undefined

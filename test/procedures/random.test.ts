@@ -3,12 +3,12 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import type { Test } from 'tap'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
+import { test, type FrozenClock } from '../helpers/frozen-clock.ts'
+import { connectPeer, start } from '../helpers/procedures/server.ts'
 import { FUZZ_SEED, pick, randomFrom, type Random } from '../helpers/random.ts'
 import { turns, until } from '../helpers/until.ts'
-import { test, type FrozenClock } from '../pubsub/frozen-clock.ts'
 import { accessTo, logOf, newsOf, RandomApp, type Plan, type Trace } from './random-app.ts'
 import { CheckingPeer } from './random-peer.ts'
-import { connectPeer, start } from './server.ts'
 
 const RUNS = Number(process.env.FUZZ_RUNS ?? 1)
 const STEPS = 800

@@ -3,9 +3,9 @@ import t from 'tap'
 import { WebSocket } from 'ws'
 import { connect, createApi } from '../../src/client/index.ts'
 import { topic } from '../../src/index.ts'
+import type { Callback } from '../helpers/procedures/failures.ts'
+import { procedure, start, statusError } from '../helpers/procedures/server.ts'
 import type { Teardown } from '../helpers/server.ts'
-import type { Callback } from './failures.ts'
-import { procedure, start, statusError } from './server.ts'
 
 const RETRY = { retry: true }
 

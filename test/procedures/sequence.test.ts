@@ -5,8 +5,8 @@ import { z } from 'zod'
 import { connect, createApi, readStream } from '../../src/client/index.ts'
 import { createCaller, type BinaryCodec } from '../../src/index.ts'
 import { connect as connectInTest } from '../../src/testing/index.ts'
+import { procedure, start } from '../helpers/procedures/server.ts'
 import type { Teardown, TestServer } from '../helpers/server.ts'
-import { procedure, start } from './server.ts'
 
 const SEQUENCE = { sender: 'tab', number: 7 }
 const msgpack: BinaryCodec = {

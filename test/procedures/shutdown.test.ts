@@ -1,7 +1,9 @@
 import type { Test } from 'tap'
+import { test } from '../helpers/frozen-clock.ts'
+import {
+  aborted, brief, procedure, start, statusError, type Peer
+} from '../helpers/procedures/server.ts'
 import { gate, until } from '../helpers/until.ts'
-import { test } from '../pubsub/frozen-clock.ts'
-import { aborted, brief, procedure, start, statusError, type Peer } from './server.ts'
 
 /** Starts a server whose `drain` resolves once the shutdown of the connection has begun. */
 async function startDraining (

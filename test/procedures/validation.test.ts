@@ -1,9 +1,11 @@
 import t from 'tap'
 import { z } from 'zod'
 import { typed } from '../../src/index.ts'
+import { codedError, errorReply, fail, HIDDEN, MODES } from '../helpers/procedures/failures.ts'
+import {
+  brief, connectPeer, procedure, start, type RouteSpec
+} from '../helpers/procedures/server.ts'
 import type { Teardown } from '../helpers/server.ts'
-import { codedError, errorReply, fail, HIDDEN, MODES } from './failures.ts'
-import { brief, connectPeer, procedure, start, type RouteSpec } from './server.ts'
 
 const Text = {
   type: 'object', properties: { text: { type: 'string', maxLength: 5 } }, required: ['text']

@@ -1,7 +1,7 @@
 import t, { type Test } from 'tap'
 import { typed } from '../../src/index.ts'
+import { procedure, start } from '../helpers/procedures/server.ts'
 import { gate, until } from '../helpers/until.ts'
-import { procedure, start } from './server.ts'
 
 /** Starts two concurrent mutations, of which the second waits for the slot of the first. */
 async function startTwo (t: Test) {

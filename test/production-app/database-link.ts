@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
-import type { PostgresServer } from '../helpers/postgres.ts'
+import type { PostgresServer } from '../helpers/brokers/postgres.ts'
 import type { Teardown } from '../helpers/server.ts'
 
 /** The engine sends this on each of its connections, before it uses them. */

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Test } from 'tap'
-import type { PostgresServer } from '../helpers/postgres.ts'
+import type { PostgresServer } from '../helpers/brokers/postgres.ts'
 import { eventually, RETRY, type User } from './user.ts'
 
 const SAVED = 'Saved'

@@ -4,10 +4,10 @@ import type { EngineListener } from '../../src/index.ts'
 import { prefixOf } from '../../src/server/questions.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { countUp } from '../../src/testing/engines/node.ts'
+import { exactTest as test, type FrozenClock } from '../helpers/frozen-clock.ts'
 import { connectManually, startManual } from '../helpers/manual-link.ts'
 import { startUntyped } from '../helpers/server.ts'
 import { turns } from '../helpers/until.ts'
-import { exactTest as test, type FrozenClock } from './frozen-clock.ts'
 
 const KINDS = { publish: 0, presence: 3, close: 4, replace: 7 }
 const SENDER = 'other'

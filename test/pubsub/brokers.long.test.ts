@@ -4,10 +4,10 @@ import { localEngine } from '../../src/engines/local-engine.ts'
 import { natsEngine } from '../../src/engines/nats-engine.ts'
 import { redisEngine } from '../../src/engines/redis-engine.ts'
 import { createFolder, startNats, startRedis } from '../helpers/brokers.ts'
+import { openNats } from '../helpers/brokers/engines.ts'
 import { skipWithout } from '../helpers/browser.ts'
-import { openNats } from '../helpers/engines.ts'
+import { testTwoNodes, type CreateEngine } from '../helpers/pubsub/two-nodes.ts'
 import type { Teardown } from '../helpers/server.ts'
-import { testTwoNodes, type CreateEngine } from './two-nodes.ts'
 
 /** For each broker: the program that it needs, and a function that starts it. */
 const BROKERS: Record<

@@ -1,11 +1,11 @@
 import { Type } from '@fastify/type-provider-typebox'
 import t from 'tap'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
+import { startEngine } from '../helpers/brokers/engines.ts'
 import { connect } from '../helpers/client.ts'
-import { addressOf, ready, startNode, startTwo, watch } from '../helpers/cluster.ts'
-import { startEngine } from '../helpers/engines.ts'
+import { addressOf, ready, startNode, startTwo, watch } from '../helpers/pubsub/cluster.ts'
+import { testTwoNodes } from '../helpers/pubsub/two-nodes.ts'
 import { until } from '../helpers/until.ts'
-import { testTwoNodes } from './two-nodes.ts'
 
 const UNSENDABLE = { code: 'FST_WEBSOCK_UNSENDABLE' }
 

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { MemoryNetwork } from '../../src/engines/memory-engine.ts'
-import { ready, startTwo } from '../helpers/cluster.ts'
+import { ready, startTwo } from '../helpers/pubsub/cluster.ts'
 
 void t.test('`except: null` excludes nobody, on any node', async (t) => {
   const network = new MemoryNetwork()

@@ -1,6 +1,6 @@
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
+import { exactTest as test } from '../helpers/frozen-clock.ts'
 import { startManual } from '../helpers/manual-link.ts'
-import { exactTest as test } from './frozen-clock.ts'
 
 const KIB = 1024
 const UNTRACKABLE = { code: 'FST_WEBSOCK_UNTRACKABLE' }

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { MemoryNetwork } from '../../src/engines/memory-engine.ts'
-import { startTwo } from '../helpers/cluster.ts'
+import { startTwo } from '../helpers/pubsub/cluster.ts'
 import { until } from '../helpers/until.ts'
 
 /** What stored messages may have, plus room for the application to wrap what it received. */

@@ -2,7 +2,7 @@ import t from 'tap'
 import type { WebsockOptions } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { connect, type Client } from '../helpers/client.ts'
-import { startNode, startTwo } from '../helpers/cluster.ts'
+import { startNode, startTwo } from '../helpers/pubsub/cluster.ts'
 import { startRoute, startServer, type Teardown } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 

@@ -1,8 +1,8 @@
 import t from 'tap'
 import { MemoryNetwork } from '../../src/engines/memory-engine.ts'
 import type { Engine } from '../../src/index.ts'
-import { addressOf, ready, startNode } from '../helpers/cluster.ts'
 import { exhaustBufferPool, MIB, retainedBy } from '../helpers/memory.ts'
+import { addressOf, ready, startNode } from '../helpers/pubsub/cluster.ts'
 import { startServer, type Teardown } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 

@@ -7,10 +7,10 @@ import t from 'tap'
 import websock, { createCaller, createProcedure, type Engine } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { connect } from '../helpers/client.ts'
+import { exactTest, test } from '../helpers/frozen-clock.ts'
 import { connectRaw } from '../helpers/raw.ts'
 import { buildApp, type ServerOptions, type Teardown } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
-import { exactTest, test } from './frozen-clock.ts'
 import { LOG, startViewNode } from './live-views.ts'
 
 const save = createProcedure().mutation({

@@ -11,8 +11,8 @@ import {
   pingFrame, topic as topicOf, type BinaryCodec, type Engine, type TextCodec
 } from '../../src/index.ts'
 import { typed } from '../../src/server/schemas/typed.ts'
+import { startEngine } from '../helpers/brokers/engines.ts'
 import { connect, type Client } from '../helpers/client.ts'
-import { startEngine } from '../helpers/engines.ts'
 import { runs } from '../helpers/random.ts'
 import { startServer, type Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'

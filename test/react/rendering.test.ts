@@ -3,8 +3,8 @@ import { createRequire } from 'node:module'
 import type { ReactNode } from 'react'
 import t, { type Test } from 'tap'
 import { connect, createApi, type Api } from '../../src/client/index.ts'
+import { loadReact, renderHook, serve, type Libraries } from '../helpers/client/react.ts'
 import { until } from '../helpers/until.ts'
-import { loadReact, renderHook, serve, type Libraries } from './helpers.ts'
 import { append, buildProcedures, describe } from './procedures.ts'
 
 const require = createRequire(import.meta.url)

@@ -3,8 +3,8 @@ import type { ReactNode } from 'react'
 import t, { type Test } from 'tap'
 import { isDeclaredError, queryOf } from '../../src/client/index.ts'
 import { createProcedure, typed } from '../../src/index.ts'
+import { loadReact, renderHook, serve } from '../helpers/client/react.ts'
 import { until } from '../helpers/until.ts'
-import { loadReact, renderHook, serve } from './helpers.ts'
 
 const procedure = createProcedure()
 

@@ -4,9 +4,9 @@ import t, { type Test } from 'tap'
 import { queryOf, ReplyError } from '../../src/client/index.ts'
 import { createProcedure, typed } from '../../src/index.ts'
 import { keyOf } from '../../src/react/input-key.ts'
-import { Store } from '../client/tanstack/helpers.ts'
+import { loadReact, renderHook, serve } from '../helpers/client/react.ts'
+import { Store } from '../helpers/client/tanstack.ts'
 import { until } from '../helpers/until.ts'
-import { loadReact, renderHook, serve } from './helpers.ts'
 
 const react = loadReact()
 const { createElement, startTransition, Suspense, useEffect } = react.React

@@ -1,6 +1,6 @@
 import t, { type Test } from 'tap'
+import { loadReact, renderHook, serve } from '../helpers/client/react.ts'
 import { until } from '../helpers/until.ts'
-import { loadReact, renderHook, serve } from './helpers.ts'
 import { buildProcedures, describe } from './procedures.ts'
 
 async function start (t: Test) {

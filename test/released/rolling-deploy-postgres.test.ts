@@ -1,9 +1,9 @@
 import type { Pool } from 'pg'
 import t, { type Test } from 'tap'
+import { createDatabase, createPool, startPostgres } from '../helpers/brokers/postgres.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { connect } from '../helpers/client.ts'
-import { readNumbers, type Joined } from '../helpers/kept-rooms.ts'
-import { createDatabase, createPool, startPostgres } from '../helpers/postgres.ts'
+import { readNumbers, type Joined } from '../helpers/pubsub/kept-rooms.ts'
 import { loadBaseline, loadCurrent, type ServerLibrary } from './baseline.ts'
 import { createNode, listen } from './nodes.ts'
 

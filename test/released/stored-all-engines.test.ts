@@ -5,17 +5,17 @@ import t from 'tap'
 import { localEngine } from '../../src/engines/local-engine.ts'
 import { redisEngine } from '../../src/engines/redis-engine.ts'
 import { createFolder, REDIS, startBroker } from '../helpers/brokers.ts'
+import { startPostgres } from '../helpers/brokers/postgres.ts'
+import { connectAdmin } from '../helpers/brokers/redis-clients.ts'
+import { DATABASES } from '../helpers/brokers/sqlite.ts'
 import { skipWithout } from '../helpers/browser.ts'
-import { startPostgres } from '../helpers/postgres.ts'
-import { connectAdmin } from '../helpers/redis-clients.ts'
-import { DATABASES } from '../helpers/sqlite.ts'
-import { checkPostgres, checkStore } from './stored-checks.ts'
-import { agePostgres, ageRedis, ageSqliteFile, shiftRedisTimes } from './stored-helpers.ts'
 import storedBy050 from './stored/0.5.0/clients.json' with { type: 'json' }
 import { TOPICS, WEEK_MS } from './stored/0.5.0/topics.ts'
 import storedBy122 from './stored/1.2.2/clients.json' with { type: 'json' }
 import storedBy200 from './stored/2.0.0/clients.json' with { type: 'json' }
 import storedBy300 from './stored/3.0.0/clients.json' with { type: 'json' }
+import { checkPostgres, checkStore } from './stored-checks.ts'
+import { agePostgres, ageRedis, ageSqliteFile, shiftRedisTimes } from './stored-helpers.ts'
 
 // Each of these folders of stored/ has the topics of stored/0.5.0/topics.ts in a SQLite file, in
 // PostgreSQL, and twice in one Redis.

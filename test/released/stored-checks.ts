@@ -1,10 +1,10 @@
 import type { Test } from 'tap'
 import { postgresEngine } from '../../src/engines/postgres-engine.ts'
 import { topic, type Engine, type KeptTopic } from '../../src/index.ts'
-import { createPool, type PostgresServer } from '../helpers/postgres.ts'
+import { createPool, type PostgresServer } from '../helpers/brokers/postgres.ts'
 import type { TestServer } from '../helpers/server.ts'
-import { follow, next, startFollowing, type Message } from './stored-helpers.ts'
 import { ENCODED, PENDING, type StoredTopic } from './stored/0.5.0/topics.ts'
+import { follow, next, startFollowing, type Message } from './stored-helpers.ts'
 
 /** For each topic, the position before its first message and that of each message. */
 type Positions = readonly string[][]

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { topic } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
-import { startEngine } from '../helpers/engines.ts'
+import { startEngine } from '../helpers/brokers/engines.ts'
 import { follow, next, startFollowing, type Message } from './stored-helpers.ts'
 
 const KEEP = { messages: 10, ms: 600_000 }

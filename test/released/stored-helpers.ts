@@ -1,10 +1,10 @@
 import v8 from 'node:v8'
 import { typed, type Engine, type KeptTopic } from '../../src/index.ts'
+import type { PostgresServer } from '../helpers/brokers/postgres.ts'
+import type { RedisAdmin } from '../helpers/brokers/redis-clients.ts'
+import type { SqliteClass } from '../helpers/brokers/sqlite.ts'
 import { connect, type Client } from '../helpers/client.ts'
-import type { PostgresServer } from '../helpers/postgres.ts'
-import type { RedisAdmin } from '../helpers/redis-clients.ts'
 import { startServer, type Teardown, type TestServer } from '../helpers/server.ts'
-import type { SqliteClass } from '../helpers/sqlite.ts'
 
 export interface Message { readonly event: string, readonly [name: string]: unknown }
 

@@ -6,11 +6,11 @@ import { localEngine } from '../../src/engines/local-engine.ts'
 import { redisEngine, type RedisEngineOptions } from '../../src/engines/redis-engine.ts'
 import { topic, type KeptTopic } from '../../src/index.ts'
 import { createFolder, REDIS, startBroker } from '../helpers/brokers.ts'
+import { DATABASES } from '../helpers/brokers/sqlite.ts'
 import type { Teardown, TestServer } from '../helpers/server.ts'
-import { DATABASES } from '../helpers/sqlite.ts'
-import { ageSqliteFile, follow, next, startFollowing, type Message } from './stored-helpers.ts'
 import stored from './stored/0.3.0.json' with { type: 'json' }
 import storedInFile from './stored/0.4.0.json' with { type: 'json' }
+import { ageSqliteFile, follow, next, startFollowing, type Message } from './stored-helpers.ts'
 
 // stored/0.3.0.rdb is a Redis with kept topics that 0.3.0 has written. Its keys have no expiry, so
 // that it can be loaded at any time. stored/0.3.0.json has the time of writing, the expiry of each

@@ -6,10 +6,10 @@ import { localEngine } from '../../src/engines/local-engine.ts'
 import { redisEngine } from '../../src/engines/redis-engine.ts'
 import { topic, type Engine, type KeptTopic } from '../../src/index.ts'
 import { createFolder, REDIS, startBroker } from '../helpers/brokers.ts'
+import { DATABASES } from '../helpers/brokers/sqlite.ts'
 import type { Teardown } from '../helpers/server.ts'
-import { DATABASES } from '../helpers/sqlite.ts'
-import { ageSqliteFile, follow, next, startFollowing, type Message } from './stored-helpers.ts'
 import stored from './stored/0.4.0-ids/clients.json' with { type: 'json' }
+import { ageSqliteFile, follow, next, startFollowing, type Message } from './stored-helpers.ts'
 
 // stored/0.4.0-ids/ holds history and idempotency ids written by 0.4.0: a SQLite file, and a Redis
 // dump with the keys of a default engine and of a sharded engine with a prefix. clients.json has

@@ -5,12 +5,12 @@ import t from 'tap'
 import { redisEngine } from '../../src/engines/redis-engine.ts'
 import { topic } from '../../src/index.ts'
 import { REDIS, startBroker } from '../helpers/brokers.ts'
+import { connectAdmin } from '../helpers/brokers/redis-clients.ts'
 import { skipWithout } from '../helpers/browser.ts'
-import { connectAdmin } from '../helpers/redis-clients.ts'
+import stored from './stored/0.5.0-ids-2/clients.json' with { type: 'json' }
 import {
   ageRedis, follow, next, shiftRedisTimes, startFollowing, type Message
 } from './stored-helpers.ts'
-import stored from './stored/0.5.0-ids-2/clients.json' with { type: 'json' }
 
 // stored/0.5.0-ids-2/dump.rdb is a Redis that 0.5.0 has written with the prefix `{shop}:`. It has
 // ids of format 2, a stream in a spare key (`posts:newest`), and relinked entries (`relinked`).

@@ -1,12 +1,12 @@
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { postgresEngine } from '../../src/engines/postgres-engine.ts'
+import { createPool, startPostgres, type PostgresServer } from '../helpers/brokers/postgres.ts'
 import { skipWithout } from '../helpers/browser.ts'
-import { createPool, startPostgres, type PostgresServer } from '../helpers/postgres.ts'
-import { checkPostgres, toKeptTopic } from './stored-checks.ts'
-import { agePostgres, follow, next, startFollowing } from './stored-helpers.ts'
 import stored from './stored/0.6.0/clients.json' with { type: 'json' }
 import { REDUCED, TOPICS } from './stored/0.6.0/topics.ts'
+import { checkPostgres, toKeptTopic } from './stored-checks.ts'
+import { agePostgres, follow, next, startFollowing } from './stored-helpers.ts'
 
 // stored/0.6.0 has PostgreSQL's format 1, revision 2. Redis and SQLite have the formats of 0.5.0.
 

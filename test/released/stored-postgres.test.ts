@@ -3,10 +3,10 @@ import { join } from 'node:path'
 import t from 'tap'
 import { postgresEngine, postgresSchema } from '../../src/engines/postgres-engine.ts'
 import { topic } from '../../src/index.ts'
+import { createPool, startPostgres, type PostgresServer } from '../helpers/brokers/postgres.ts'
 import { skipWithout } from '../helpers/browser.ts'
-import { createPool, startPostgres, type PostgresServer } from '../helpers/postgres.ts'
-import { agePostgres, follow, next, startFollowing, type Message } from './stored-helpers.ts'
 import stored from './stored/0.5.0-postgres/clients.json' with { type: 'json' }
+import { agePostgres, follow, next, startFollowing, type Message } from './stored-helpers.ts'
 
 // stored/0.5.0-postgres/dump.sql is a pg_dump of schema format 1, revision 1, written by 0.5.0. It
 // has the history and ids of one topic, and two broadcasts of transactions that are still pending.

@@ -5,17 +5,17 @@ import type { Engine, EngineListener } from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { countUp } from '../../src/testing/engines/node.ts'
 import { connect, refused } from '../helpers/client.ts'
-import { ForgetfulLog } from '../helpers/forgetful-log.ts'
-import { join, room, startRooms } from '../helpers/kept-rooms.ts'
+import { test, type FrozenClock } from '../helpers/frozen-clock.ts'
+import { falseToken, post, startPolling } from '../helpers/polling/server.ts'
+import { aborted, procedure, start as startProcedures } from '../helpers/procedures/server.ts'
+import { ForgetfulLog } from '../helpers/pubsub/forgetful-log.ts'
+import { startMemoryNode, startNode } from '../helpers/pubsub/kept-nodes.ts'
+import { join, room, startRooms } from '../helpers/pubsub/kept-rooms.ts'
 import { openRaw } from '../helpers/raw.ts'
 import {
   addUntyped, echo, startRoute, startServer, startUntyped, type LogLine, type TestServer
 } from '../helpers/server.ts'
 import { turns, until } from '../helpers/until.ts'
-import { falseToken, post, startPolling } from '../polling/helpers.ts'
-import { aborted, procedure, start as startProcedures } from '../procedures/server.ts'
-import { test, type FrozenClock } from '../pubsub/frozen-clock.ts'
-import { startMemoryNode, startNode } from '../pubsub/kept-helpers.ts'
 
 const [DEBUG, INFO, WARN, ERROR] = [20, 30, 40, 50]
 const DAY = 24 * 60 * 60_000

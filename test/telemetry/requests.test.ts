@@ -4,10 +4,10 @@ import t, { type Test } from 'tap'
 import type { RequestEndMessage, RequestStartMessage } from '../../src/index.ts'
 import { websockMetrics } from '../../src/metrics/index.ts'
 import { connect } from '../helpers/client.ts'
+import { Peer } from '../helpers/procedures/server.ts'
+import { storeRoute } from '../helpers/procedures/store-route.ts'
 import { startServer } from '../helpers/server.ts'
-import { storeRoute } from '../helpers/store-route.ts'
 import { until } from '../helpers/until.ts'
-import { Peer } from '../procedures/server.ts'
 
 const NONE_ENDED = { left: 0, revoked: 0, closed: 0, completed: 0 }
 

@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import t from 'tap'
-import { ROOT } from '../docs/pages.ts'
+import { ROOT } from '../helpers/manual/pages.ts'
 
 const TOKEN = 'token-of-ann'
 

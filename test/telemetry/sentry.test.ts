@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { transformSync } from 'esbuild'
 import t from 'tap'
-import { readPage, ROOT } from '../docs/pages.ts'
+import { readPage, ROOT } from '../helpers/manual/pages.ts'
 
 // The SDK patches Node's modules, so it runs in a process of its own. Its transport keeps the
 // events in memory.

@@ -1,11 +1,11 @@
 import t from 'tap'
 import { CallbackMeter } from '../../src/server/telemetry/callback-meter.ts'
-import { readPage } from '../docs/pages.ts'
 import { connect } from '../helpers/client.ts'
+import { test } from '../helpers/frozen-clock.ts'
+import { readPage } from '../helpers/manual/pages.ts'
 import { openRaw } from '../helpers/raw.ts'
 import { startRoute, startServer, type Teardown, type TestServer } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
-import { test } from '../pubsub/frozen-clock.ts'
 
 type Stats = ReturnType<TestServer['app']['websock']['stats']>
 

@@ -3,8 +3,8 @@ import {
   createProcedure, defineWebsocketRoute, topic, typed, type BinaryCodec
 } from '../../src/index.ts'
 import { connect, drive, ReplyError, type TestConnection } from '../../src/testing/index.ts'
+import { storeRoute } from '../helpers/procedures/store-route.ts'
 import { startServer } from '../helpers/server.ts'
-import { storeRoute } from '../helpers/store-route.ts'
 
 const OFFER = { event: 'offer', item: 'tea' }
 

@@ -4,7 +4,7 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t from 'tap'
-import { namedBlocksOf, readPage, ROOT } from '../docs/pages.ts'
+import { namedBlocksOf, readPage, ROOT } from '../helpers/manual/pages.ts'
 
 void t.test('the component test of the guide passes, and fails without a broadcast', async (t) => {
   const { text } = namedBlocksOf(readPage('docs/guides/testing.md'))

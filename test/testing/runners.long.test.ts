@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
 import ts from 'typescript'
-import { readPage, ROOT } from '../docs/pages.ts'
+import { readPage, ROOT } from '../helpers/manual/pages.ts'
 import { runNpm } from '../helpers/npm.ts'
 
 const JEST_VERSION = '30.5.2'

@@ -1,11 +1,11 @@
 // A message without room is queued, whoever sends it, within limits that all connections share.
 import type { Test } from 'tap'
 import { createProcedure, topic, typed, type WebsockOptions } from '../../src/index.ts'
+import { exactTest as test } from '../helpers/frozen-clock.ts'
 import { connectManually, startManual, type ManualClient } from '../helpers/manual-link.ts'
 import { text } from '../helpers/raw.ts'
 import { startUntyped } from '../helpers/server.ts'
 import { gate, turns } from '../helpers/until.ts'
-import { exactTest as test } from '../pubsub/frozen-clock.ts'
 
 const MIB = 1024 * 1024
 const SMALL_LIMITS = { maxBufferedBytes: 100_000, maxMailboxBytes: 100_000 }

@@ -2,12 +2,12 @@
 import { once } from 'node:events'
 import type { Socket } from 'node:net'
 import type { Test } from 'tap'
+import { exactTest, test } from '../helpers/frozen-clock.ts'
 import { connectManually, startManual, type ManualClient } from '../helpers/manual-link.ts'
 import { binary, closeFrame, frame, openRaw, text, wire, wireUntilClose } from '../helpers/raw.ts'
 import { askForReceipts } from '../helpers/receipt-token.ts'
 import { startRoute, startServer } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
-import { exactTest, test } from '../pubsub/frozen-clock.ts'
 
 const TOKEN = 'websock-handover=1r'
 const GOODBYE = text(`${TOKEN} 1000 `)

@@ -4,6 +4,7 @@ import type { Duplex } from 'node:stream'
 import type { Test } from 'tap'
 import type { TerminateReason, WebsocketOptions } from '../../src/index.ts'
 import { COMPRESSED, deflate } from '../helpers/compressed.ts'
+import { test, type FrozenClock } from '../helpers/frozen-clock.ts'
 import { connectManually, type ManualClient } from '../helpers/manual-link.ts'
 import { KIB, MIB, usedMemory } from '../helpers/memory.ts'
 import { FUZZ_SEED, pick, randomFrom } from '../helpers/random.ts'
@@ -11,7 +12,6 @@ import { closeFrame, frame } from '../helpers/raw.ts'
 import { LONG } from '../helpers/scale.ts'
 import { startRoute, type App } from '../helpers/server.ts'
 import { gate, turns } from '../helpers/until.ts'
-import { test, type FrozenClock } from '../pubsub/frozen-clock.ts'
 
 const MESSAGES = 40
 const LARGE_BYTES = 256 * KIB

@@ -3,12 +3,12 @@ import t from 'tap'
 import type { FastifyRequest } from 'fastify'
 import websock, { type WebsockOptions } from '../../src/index.ts'
 import { connect, refused, type Client } from '../helpers/client.ts'
+import { test } from '../helpers/frozen-clock.ts'
 import { closeFrame, connectRaw, exchange, handshake, openRaw, text } from '../helpers/raw.ts'
 import {
   buildApp, echo, listen, startRoute, startServer, type Teardown
 } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
-import { test } from '../pubsub/frozen-clock.ts'
 
 const HOUR = 3_600_000
 

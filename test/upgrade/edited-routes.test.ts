@@ -4,9 +4,9 @@ import type { FastifyReply, FastifyRequest } from 'fastify'
 import t, { type Test } from 'tap'
 import websock from '../../src/index.ts'
 import { ask, connect, refused } from '../helpers/client.ts'
+import { statusError } from '../helpers/procedures/server.ts'
 import { buildApp, echo, listen, startServer, type App } from '../helpers/server.ts'
 import { turns, until } from '../helpers/until.ts'
-import { statusError } from '../procedures/server.ts'
 
 const MEMBER = { headers: { 'x-key': 'k' } }
 const FOREIGN = { ...MEMBER, origin: 'https://a.example' }

@@ -4,9 +4,9 @@ import type { FastifyReply, FastifyRequest, RouteOptions } from 'fastify'
 import t, { type Test } from 'tap'
 import websock from '../../src/index.ts'
 import { ask, connect, refused } from '../helpers/client.ts'
+import { statusError } from '../helpers/procedures/server.ts'
 import { buildApp, echo, listen, type App } from '../helpers/server.ts'
 import { turns } from '../helpers/until.ts'
-import { statusError } from '../procedures/server.ts'
 
 type OnRoute = (this: App, route: any) => void
 

@@ -2,10 +2,10 @@ import { once } from 'node:events'
 import type { Socket } from 'node:net'
 import type { Test } from 'tap'
 import websock, { type WebsocketOptions, type WebsockOptions } from '../../src/index.ts'
+import { test, type FrozenClock } from '../helpers/frozen-clock.ts'
 import { connectRaw, handshake } from '../helpers/raw.ts'
 import { buildApp, listen } from '../helpers/server.ts'
 import { gate, turns } from '../helpers/until.ts'
-import { test, type FrozenClock } from '../pubsub/frozen-clock.ts'
 
 interface Setup {
   readonly plugin?: WebsockOptions

@@ -7,11 +7,11 @@ import t, { type Test } from 'tap'
 import websock from '../../src/index.ts'
 import { connect as connectInTest, drive } from '../../src/testing/index.ts'
 import { connect } from '../helpers/client.ts'
+import { post, TYPE } from '../helpers/polling/server.ts'
 import { runs } from '../helpers/random.ts'
 import { CAMPAIGN } from '../helpers/scale.ts'
 import { buildApp, listen } from '../helpers/server.ts'
 import { turns } from '../helpers/until.ts'
-import { post, TYPE } from '../polling/helpers.ts'
 
 // The same protection on a GET route and on a WebSocket route must give the same verdict.
 

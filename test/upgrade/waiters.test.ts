@@ -5,11 +5,11 @@ import fastifyWebsocket from '@fastify/websocket'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Test } from 'tap'
 import websock from '../../src/index.ts'
+import { test, type FrozenClock } from '../helpers/frozen-clock.ts'
 import { connectRaw, handshake, openRaw } from '../helpers/raw.ts'
 import { LONG } from '../helpers/scale.ts'
 import { buildApp, listen, startServer, type App } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
-import { test, type FrozenClock } from '../pubsub/frozen-clock.ts'
 import { lendToHandlers } from './lend-to-handlers.ts'
 
 const TIMEOUTS = { upgradeTimeoutMs: 1000, closeTimeoutMs: 500 }

@@ -8,11 +8,13 @@ import { PollingWebSocket } from '../../../src/client/polling/index.ts'
 import { redisEngine } from '../../../src/engines/redis-engine.ts'
 import { startRedis } from '../../helpers/brokers.ts'
 import { skipWithout } from '../../helpers/browser.ts'
+import {
+  openScreen, serveStore, settle, statusError, Store
+} from '../../helpers/client/tanstack.ts'
 import { startProxy } from '../../helpers/proxy.ts'
 import { FUZZ_SEED, pick, randomFrom, type Random } from '../../helpers/random.ts'
 import { CAMPAIGN } from '../../helpers/scale.ts'
 import { until } from '../../helpers/until.ts'
-import { openScreen, serveStore, settle, statusError, Store } from './helpers.ts'
 
 const BURSTS = CAMPAIGN ? 120 : 12
 const ACTIONS_PER_BURST = 8

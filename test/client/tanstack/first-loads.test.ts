@@ -1,7 +1,7 @@
 import { dehydrate, hydrate, QueryClient } from '@tanstack/react-query'
 import t, { type Test } from 'tap'
+import { setUp, statusError } from '../../helpers/client/tanstack.ts'
 import { gate, until } from '../../helpers/until.ts'
-import { setUp, statusError } from './helpers.ts'
 
 type Page = Awaited<ReturnType<typeof setUp>>
 

@@ -1,6 +1,6 @@
 import t, { type Test } from 'tap'
+import { setUp } from '../../helpers/client/tanstack.ts'
 import { until } from '../../helpers/until.ts'
-import { setUp } from './helpers.ts'
 
 const FINAL_STATUS = [
   { status: 400 },

@@ -1,7 +1,7 @@
 import t, { type Test } from 'tap'
 import { queryOf, type QueryFilter } from '../../../src/client/index.ts'
+import { setUp } from '../../helpers/client/tanstack.ts'
 import { until } from '../../helpers/until.ts'
-import { setUp } from './helpers.ts'
 
 const ALL = 'five fiveAsText six list count ann bob userCount ids nested'
 

@@ -3,9 +3,9 @@ import { dehydrate, hashKey, hydrate, QueryClient, skipToken } from '@tanstack/r
 import t from 'tap'
 import { infiniteQueryOf, queryOf } from '../../../src/client/index.ts'
 import { createCaller } from '../../../src/index.ts'
+import { replace } from '../../helpers/client/simulation.ts'
+import { setUp } from '../../helpers/client/tanstack.ts'
 import { until } from '../../helpers/until.ts'
-import { replace } from '../simulation.ts'
-import { setUp } from './helpers.ts'
 
 void t.test('inputs that differ in a set, a map or a bigint have different hashes', async (t) => {
   const { api } = await setUp(t)

@@ -1,7 +1,7 @@
 import t, { type Test } from 'tap'
 import { queryOf, refetchOn, ReplyError } from '../../../src/client/index.ts'
+import { KEPT, PLAIN, setUp, statusError } from '../../helpers/client/tanstack.ts'
 import { until } from '../../helpers/until.ts'
-import { KEPT, PLAIN, setUp, statusError } from './helpers.ts'
 
 /** A screen that has joined, and shows row 0. */
 async function showRow (t: Test, isKept = false) {
