@@ -1,7 +1,6 @@
 // Runs the close hooks, the ACL and the cluster example of the page "Redis".
 import { Redis } from 'ioredis'
 import { createClient, createCluster } from 'redis'
-import { createClient } from 'redis'
 import t, { type Test } from 'tap'
 import { redisEngine } from '../../../src/engines/redis-engine.ts'
 import websock from '../../../src/index.ts'
