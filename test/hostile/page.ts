@@ -13,7 +13,7 @@ const INTRO = [
   '# Hostile peers',
   '',
   'How each server responds to invalid and abusive input.',
-  '`npm run --silent test:hostile -- --markdown > test/hostile/results.md` writes this page.',
+  '`npm run --silent test:hostile -- --markdown` prints this page.',
   '',
   `Each server echoes each message, on Node.js ${process.versions.node}, in a process of its own ` +
   'and with its defaults.',
@@ -29,7 +29,7 @@ const INTRO = [
   ''
 ]
 
-/** Builds results.md. */
+/** Builds the page that compares the servers. */
 export async function buildPage (attack: (kind: ServerKind) => Promise<Report>): Promise<string> {
   const reports: Report[] = []
   for (const [kind] of SERVERS) reports.push(await attack(kind))
