@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { buildSync } from 'esbuild'
 import t from 'tap'
 import { INTERNAL_MEMBERS } from '../../rolldown.config.ts'
 import { BUNDLES, measure } from '../../scripts/size.ts'
@@ -31,6 +32,34 @@ void t.test('a bundler leaves out the functions that are not imported', async (t
   const wholeBytes = measure(BUNDLES['whole client'])
   const bytes = measure(BUNDLES['connect and send'])
   t.ok(bytes < wholeBytes - 400, `${bytes} of ${wholeBytes} bytes`)
+})
+
+/** For each function, a string that only its code contains. */
+const MARKERS = {
+  createApi: 'createApi needs a client',
+  joinRoom: 'onInterrupt',
+  readStream: '$ack',
+  queryOf: 'queryKey',
+  isDeclaredError: '"isDeclaredError"'
+}
+
+/** Returns the functions whose code is in a bundle of the built client with these imports. */
+function bundledWith (...imports: string[]): string[] {
+  const names = ['connect', ...imports].join(', ')
+  const contents = `import { ${names} } from 'fastify-websock/client'\nconsole.log(${names})`
+  const { outputFiles } = buildSync({
+    stdin: { contents, resolveDir: join(import.meta.dirname, '../..') },
+    bundle: true,
+    minify: true,
+    write: false
+  })
+  const code = outputFiles[0]?.text ?? ''
+  return Object.entries(MARKERS).filter(([, text]) => code.includes(text)).map(([name]) => name)
+}
+
+void t.test('a bundler includes only the functions for procedures that are imported', async (t) => {
+  t.strictSame(bundledWith(), [])
+  for (const name of Object.keys(MARKERS)) t.strictSame(bundledWith(name), [name])
 })
 
 function listFiles (folder: string, pattern: RegExp): string[] {

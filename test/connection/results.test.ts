@@ -1,12 +1,14 @@
-import t from 'tap'
 import { Type } from '@fastify/type-provider-typebox'
-import { closeCodes, pingFrame } from '../../src/index.ts'
+import t from 'tap'
+import { closeCodes, createCaller, pingFrame } from '../../src/index.ts'
+import { drive } from '../../src/testing/index.ts'
 import { connect } from '../helpers/client.ts'
+import { procedure, start } from '../helpers/procedures/server.ts'
 import { wire, wireUntilClose } from '../helpers/raw.ts'
-import { startServer } from '../helpers/server.ts'
 import {
   askState, CALLBACKS, MODES, startTrials, stateAnswer, type Act
 } from '../helpers/scripted-callbacks.ts'
+import { startServer, type Handler } from '../helpers/server.ts'
 import { until, watchProcess } from '../helpers/until.ts'
 
 /** 123 bytes: the longest reason. */
@@ -153,4 +155,53 @@ void t.test('ws has the id, ref, log, signal and subprotocol of the connection',
   }
   t.equal(seen.size, 3, 'ids are unique')
   t.strictSame(warnings, [], 'many abort listeners cause no warning')
+})
+
+// An explicit `undefined` clears the state, and an omitted argument keeps it.
+
+const RESULTS: Record<string, [state: unknown, create: (ws: any) => any]> = {
+  'ws.ok()': ['alice', (ws) => ws.ok()],
+  'ws.ok(undefined)': [undefined, (ws) => ws.ok(undefined)],
+  'ws.push(message)': ['alice', (ws) => ws.push('done')],
+  'ws.push(message, undefined)': [undefined, (ws) => ws.push('done', undefined)],
+  'ws.stop with undefined': ['alice', (ws) => ws.stop('normal', 1000, 'done', undefined)]
+}
+
+for (const callback of ['guard', 'handleIn']) {
+  for (const [name, [state, create]] of Object.entries(RESULTS)) {
+    void t.test(`after ${name} in ${callback}, the state is ${String(state)}`, async (t) => {
+      const websocketHandler: Handler = {
+        init: (_args, ws) => ws.ok('alice'),
+        handleIn () {},
+        [callback]: (_message: unknown, _state: unknown, ws: unknown) => create(ws)
+      }
+      await using driven = await drive({ websocketHandler })
+      await driven.receiveRaw('logout')
+      t.equal(driven.state, state)
+    })
+  }
+}
+
+const procedures = {
+  keep: procedure.mutation({ handler () {} }),
+  logout: procedure.mutation({ handler: (_input, call) => call.setState(undefined) }),
+  who: procedure.query({ handler: (_input, { state }) => state ?? 'nobody' })
+}
+
+void t.test('call.setState(undefined) clears the state of a connection', async (t) => {
+  const { peer } = await start(t, procedures, { handler: { init: (_args, ws) => ws.ok('alice') } })
+  await peer.ask('keep')
+  t.equal((await peer.ask('who')).result, 'alice')
+  await peer.ask('logout')
+  t.equal((await peer.ask('who')).result, 'nobody')
+})
+
+void t.test('call.setState(undefined) clears the state of a caller', async (t) => {
+  const { server } = await start(t, {})
+  const options = { server: server.app, state: 'alice' }
+  const api: any = createCaller(procedures as never, options as never)
+  await api.keep()
+  t.equal(await api.who(), 'alice')
+  await api.logout()
+  t.equal(await api.who(), 'nobody')
 })

@@ -48,6 +48,16 @@ void t.test('comments and READMEs refer to existing pages and headings', async (
   t.strictSame(references.filter(({ path, anchor }) => !exists(path, anchor)), [])
 })
 
+void t.test('every table has exactly one header row', async (t) => {
+  const tables = PACKED_PAGES.flatMap((page) =>
+    [...readPage(page).matchAll(/(?:^\|.*\n)+/gm)].map(([table]) => ({ page, table })))
+  const malformed = tables
+    .filter(({ table }) => !/^.*\n\|[ :|-]+\n/.test(table))
+    .map(({ page, table }) => `${page}: ${table.split('\n')[0]}`)
+  t.ok(tables.length > 50)
+  t.strictSame(malformed, [])
+})
+
 function exists (path: string, anchor: string): boolean {
   return existsSync(join(ROOT, path)) && (anchor === '' || anchorsOf(path).includes(anchor))
 }

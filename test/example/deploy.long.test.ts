@@ -1,9 +1,13 @@
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import t, { type Test } from 'tap'
 import { findFreePort, startRedis } from '../helpers/brokers.ts'
 import { openPage, skipWithout } from '../helpers/browser.ts'
 import { connect } from '../helpers/client.ts'
-import { startExample } from '../helpers/example.ts'
+import { startExample, startProgram } from '../helpers/example.ts'
 import { apiOf, joinRoom, openClient } from '../helpers/example/plugins.ts'
+import { openUnusedSocket } from '../helpers/tcp.ts'
 import { until } from '../helpers/until.ts'
 
 const withRedis = { skip: skipWithout('redis-server'), timeout: 120_000 }
@@ -123,3 +127,49 @@ void t.test('a demo game of Gossip resends a message that a shutdown hands back'
   t.strictSame(await page.locator('#talk .text').allInnerTexts(), ['still here'])
   t.equal(isHandedBack, true)
 })
+
+void t.test('the chat history survives a restart of the example server', async (t) => {
+  const port = await findFreePort()
+  t.teardown(() => {
+    rmSync(`/tmp/websock-${process.getuid?.()}/example-${port}`, { recursive: true, force: true })
+  })
+  const path = (nick: string): string => `/ws/chat/lobby?nick=${nick}&since=`
+  const said: string[] = []
+  for (const [nick, WORKERS] of Object.entries({ ann: '1', bob: '2', cid: '1' })) {
+    const server = await startExample(t, port, { WORKERS })
+    const client = await connect(t, server.ws(path(nick)))
+    client.send({ event: 'say', text: 'hello', ref: '1' })
+    const received: unknown[] = []
+    for (let message; message?.from !== nick;) {
+      message = await client.nextJson<{ event: string, from?: string }>()
+      if (message.event === 'said') received.push(message.from)
+    }
+    said.push(nick)
+    if (nick === 'ann') await t.rejects(startExample(t, port), /ended with 1 before it listened/)
+    t.strictSame(received, said)
+    t.equal(await server.stop(), 0)
+  }
+})
+
+const EXAMPLE = join(import.meta.dirname, '../../example')
+
+const programs = {
+  'the example server': (t: Test) => startExample(t),
+  'a node of two-nodes': (t: Test) => startProgram(t, ['node', 'two-nodes.ts', '0'], EXAMPLE)
+}
+
+for (const [name, start] of Object.entries(programs)) {
+  void t.test(`${name} closes its clients and an unused socket, and exits`, {
+    timeout: 120_000
+  }, async (t) => {
+    const server = await start(t)
+    const unused = await openUnusedSocket(t, server.port)
+    // The server accepts sockets in order, so it has both after this upgrade.
+    const client = await connect(t, server.ws('/ws/rooms?nick=ann'))
+
+    const exit = server.stop()
+    t.equal((await client.closed).code, 1012)
+    t.equal(await text(unused), '')
+    t.equal(await exit, 0)
+  })
+}

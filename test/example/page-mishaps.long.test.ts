@@ -1,4 +1,4 @@
-// The pages without a bundler, after wrong addresses, double clicks and lost replies.
+// The pages without a bundler, after wrong addresses, double clicks, lost replies and restarts.
 import type { Page } from 'playwright-core'
 import t, { type Test } from 'tap'
 import { openPage, skipWithout } from '../helpers/browser.ts'
@@ -7,6 +7,7 @@ import { startProxy } from '../helpers/proxy.ts'
 import { untilAnswered } from '../helpers/until.ts'
 import { doubleClick } from './double-click.ts'
 import { joinAs } from './gossip/server.ts'
+import { openWithOutage } from './server-restart.ts'
 
 const skip = skipWithout('chromium')
 const example = startExample(t)
@@ -159,6 +160,32 @@ void t.test('Gossip delivers a message that waits for the next connection', { sk
   await page.goto((await example).http('/gossip'))
   await submit(page, '#text', 'Once')
   await shows(t, page, '#outcome, #talk .text', ['Once', ''])
+})
+
+// The demos' pages across a restart of their server. `gossip/form.long.test.ts` covers Gossip.
+
+void t.test('an LLM question that is asked during a long outage is answered', {
+  skip
+}, async (t) => {
+  const { page, outage } = await openWithOutage(t, '/answer')
+  await outage.begin()
+  // The model waits for a confirmation, so the connection stays open.
+  await page.fill('#prompt', 'Delete the unused files')
+  await page.press('#prompt', 'Enter')
+  await outage.prolong()
+  t.equal(await page.textContent('#state'), 'offline: the rest follows after reconnecting')
+  await outage.end()
+  await page.waitForSelector('#confirm')
+  t.equal(await page.textContent('#state'), 'writing …')
+})
+
+void t.test('the timer page reconnects with the submitted interval', { skip }, async (t) => {
+  const { page, outage } = await openWithOutage(t, '/connection-timer?everyMs=2000')
+  await page.waitForSelector('#state[data-state=open]')
+  await page.fill('[name=everyMs]', '700')
+  await outage.begin()
+  const [socket] = await Promise.all([page.waitForEvent('websocket'), outage.end()])
+  t.equal(new URL(socket.url()).searchParams.get('everyMs'), '2000')
 })
 
 async function submit (page: Page, field: string, text: string): Promise<void> {

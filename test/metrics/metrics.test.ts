@@ -2,11 +2,14 @@ import { AggregatorRegistry, Counter, Registry } from 'prom-client'
 import t, { type Test } from 'tap'
 import websock, { type WebsockOptions } from '../../src/index.ts'
 import { websockMetrics } from '../../src/metrics/index.ts'
-import { ask, connect, refused } from '../helpers/client.ts'
-import { join, startRooms } from '../helpers/pubsub/kept-rooms.ts'
-import { buildApp, startServer, type TestServer } from '../helpers/server.ts'
-import { until } from '../helpers/until.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
+import { ask, connect, refused } from '../helpers/client.ts'
+import { exactTest as test } from '../helpers/frozen-clock.ts'
+import { connectManually } from '../helpers/manual-link.ts'
+import { join, startRooms } from '../helpers/pubsub/kept-rooms.ts'
+import { text } from '../helpers/raw.ts'
+import { buildApp, echo, startServer, type TestServer } from '../helpers/server.ts'
+import { gate, turns, until } from '../helpers/until.ts'
 
 /** Starts a server that writes its metrics to the registry, and echoes each message twice. */
 function start (
@@ -146,4 +149,54 @@ void t.test('rejects invalid options and taken metric names, each with its code'
   t.strictSame(registry.getMetricsAsArray(), [own], 'nothing is registered')
   registry.clear()
   t.equal(await errorCodeOf({ registry }), undefined)
+})
+
+// An app without procedures may use the names of their metrics for its own.
+
+void t.test('an app can have its own websocket_procedure_calls_total', async (t) => {
+  const registry = new Registry()
+  const name = 'websocket_procedure_calls_total'
+  const own = new Counter({ name, help: 'Our own calls', registers: [registry] })
+  const { app } = await startServer(t, async (app) => {
+    await app.register(websockMetrics, { registry })
+    app.get('/', { websocketHandler: echo })
+  })
+  await app.close()
+  t.equal(registry.getSingleMetric(name), own)
+})
+
+test('websocket_reserve_bytes shows the memory in use of both reserves', async (t) => {
+  const registry = new Registry()
+  const saved = gate()
+  const { app } = await startServer(t, async (app) => {
+    await app.register(websockMetrics, { registry })
+    app.get('/', {
+      websocketOptions: { maxBufferedBytes: 100_000 },
+      websocketHandler: {
+        init (_args, ws) { ws.subscribe('room') },
+        handleIn: () => saved.opened
+      }
+    })
+  })
+  async function scrapeUsed (): Promise<unknown[]> {
+    await turns()
+    const { values } = await registry.getSingleMetric('websocket_reserve_bytes')!.get()
+    const samples = values.map(({ labels, value }) => [labels.reserve, value] as const)
+    t.strictSame(Object.fromEntries(samples), app.websock.stats().reserveBytes)
+    return samples.filter(([, bytes]) => bytes > 0).map(([reserve]) => reserve)
+  }
+
+  const client = await connectManually(t, app)
+  client.stopReading()
+  t.strictSame(await scrapeUsed(), [])
+  for (let count = 0; count < 3; count++) {
+    app.websock.broadcast('room', Buffer.alloc(100_000))
+    await turns()
+  }
+  t.strictSame(await scrapeUsed(), ['bursts'])
+  await client.send(text('running'), text('queued'))
+  client.reset()
+  t.strictSame(await scrapeUsed(), ['backlogs'])
+  saved.open()
+  t.strictSame(await scrapeUsed(), [])
 })

@@ -1,10 +1,15 @@
 import { setTimeout as wait } from 'node:timers/promises'
+import { Registry } from 'prom-client'
 import t from 'tap'
+import { createProcedure } from '../../src/index.ts'
+import { websockMetrics } from '../../src/metrics/index.ts'
+import { connect as connectToApp } from '../../src/testing/index.ts'
 import { startRedis } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { connect, refused } from '../helpers/client.ts'
 import { startExample } from '../helpers/example.ts'
 import { readPage } from '../helpers/manual/pages.ts'
+import { startServer } from '../helpers/server.ts'
 import { startPrometheus } from './prometheus.ts'
 
 const skip = skipWithout('prometheus') || skipWithout('redis-server')
@@ -49,7 +54,7 @@ void t.test('Prometheus evaluates the queries of the manual', { skip }, async (t
   const page = readPage('docs/deployment/observability.md')
   const queries = [...page.matchAll(/```promql\n([^]*?)```/g)]
     .flatMap(([, block = '']) => block.split('\n\n'))
-    // percentiles.long.test.ts evaluates this one.
+    // The next test evaluates this one.
     .filter((query) => !query.includes('histogram_quantile'))
   t.equal(queries.length, 7)
   for (const query of queries) {
@@ -64,4 +69,29 @@ void t.test('Prometheus evaluates the queries of the manual', { skip }, async (t
   await redis.kill()
   await up('websocket_engine_ready', (value) => value === 0)
   await up('sum by (engine) (increase(websocket_engine_outages_total[5m]))', (value) => value > 0)
+})
+
+const page = readPage('docs/deployment/observability.md')
+
+void t.test('Prometheus evaluates the p99 query of the manual', {
+  skip: skipWithout('prometheus')
+}, async (t) => {
+  const callDurationBuckets = JSON.parse(/callDurationBuckets: (\[.*?\])/.exec(page)![1]!)
+  const [query] = /^histogram_quantile[^`]*/m.exec(page)!
+  const registry = new Registry()
+  // The slow call is what is measured.
+  const report = createProcedure().query({ handler: () => wait(120) })
+  const { app, port } = await startServer(t, async (app) => {
+    await app.register(websockMetrics, { registry, callDurationBuckets })
+    app.get('/metrics', () => registry.metrics())
+    app.get('/ws', { websocketHandler: { procedures: { report } } })
+  }, { fastify: { forceCloseConnections: true } })
+  const untilAnswered = await startPrometheus(t, port)
+  await untilAnswered('websocket_procedure_duration_seconds_count', (series) => series.length > 0)
+
+  const { api } = await connectToApp(app, '/ws', { timeoutMs: 60_000 }) as any
+  await api.report()
+  const [p99] = await untilAnswered(query, ([first]) => Number.isFinite(first?.value))
+  t.strictSame(p99?.metric, { procedure: 'report' })
+  t.ok(p99!.value > 0.1 && p99!.value <= 10, `the p99 is ${p99?.value} s`)
 })

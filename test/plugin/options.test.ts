@@ -2,6 +2,7 @@ import Fastify from 'fastify'
 import t from 'tap'
 import websock, { type WebsocketHandler, type WebsocketOptions } from '../../src/index.ts'
 import { resolvePluginOptions } from '../../src/server/plugin/options.ts'
+import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { connectAndSend } from '../helpers/client.ts'
 import { buildApp, startRoute, startServer, type Teardown } from '../helpers/server.ts'
 import { circle, MIB, ROWS } from './option-values.ts'
@@ -161,3 +162,15 @@ void t.test('undefined selects the default, or on a route the plugin option', as
     t.equal((await client.closed).code, 1009, `${url} refuses one more byte`)
   }
 })
+
+for (const [name, log] of [['a logger', console], ['null', null]] as const) {
+  void t.test(`rejects an engine whose log is ${name}`, async (t) => {
+    const app = Fastify()
+    t.teardown(() => app.close())
+    const engine = { ...new MemoryNetwork().createEngine(), log }
+    await t.rejects(async () => { await app.register(websock, { engine: engine as never }) }, {
+      code: 'FST_WEBSOCK_INVALID_OPTION',
+      message: /whose log is absent or an EngineLog/
+    })
+  })
+}

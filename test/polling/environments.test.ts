@@ -1,6 +1,7 @@
 // What browsers and React Native do differently from Node. `browser.long.test.ts` uses Chromium.
 import t, { type Test } from 'tap'
 import { PollingWebSocket } from '../../src/client/polling/index.ts'
+import { decodeUtf8 } from '../../src/client/polling/utf8.ts'
 import { dial, startPolling } from '../helpers/polling/server.ts'
 import { until } from '../helpers/until.ts'
 
@@ -93,4 +94,9 @@ void t.test('carries text without TextEncoder and TextDecoder', async (t) => {
   await until(() => received.length === 4)
   socket.close()
   t.strictSame(received, [...texts, 'a\ufffdb'])
+})
+
+void t.test('replaces invalid UTF-8 without TextDecoder too', async (t) => {
+  t.intercept(globalThis, 'TextDecoder', { value: undefined })
+  t.equal(decodeUtf8(new Uint8Array([0x61, 0xff, 0x62])), 'a\ufffdb')
 })

@@ -1,4 +1,7 @@
 import crypto from 'node:crypto'
+import { once } from 'node:events'
+import { connect, type ClientHttp2Session, type OutgoingHttpHeaders } from 'node:http2'
+import type { TLSSocket } from 'node:tls'
 import { Registry } from 'prom-client'
 import t from 'tap'
 import { websockMetrics } from '../../src/metrics/index.ts'
@@ -7,7 +10,7 @@ import { closeFrame, text } from '../helpers/frames.ts'
 import {
   falseToken, headOf, openSocket, post, RawConnection, startPolling, TYPE
 } from '../helpers/polling/server.ts'
-import { echo, startRoute, startServer } from '../helpers/server.ts'
+import { echo, HTTPS, startRoute, startServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 
 const websock = { drain: { timeoutMs: 50 } }
@@ -219,5 +222,52 @@ void t.test('a token with one wrong character can neither read nor send', async 
     const wrong = new RawConnection(http('/'), wrongToken)
     const answers = [await wrong.poll(0), await wrong.send(9, text('two'))]
     t.strictSame(answers.map(({ status }) => status), [410, 410], `character ${at}`)
+  }
+})
+
+const CHECKS: Record<string, (socket: TLSSocket) => unknown> = {
+  authorized: (socket) => socket.authorized,
+  encrypted: (socket) => socket.encrypted && socket.authorized,
+  authorizationError: (socket) => !socket.authorizationError,
+  getPeerCertificate: (socket) => socket.getPeerCertificate().subject,
+  getPeerX509Certificate: (socket) => socket.getPeerX509Certificate()
+}
+
+async function statusOf (session: ClientHttp2Session, headers: OutgoingHttpHeaders, body = '') {
+  const stream = session.request(headers, { endStream: false }).end(body).resume()
+  const [response] = await once(stream, 'response')
+  return response[':status']
+}
+
+void t.test('a hook sees the client certificate of long polling over HTTP/2', async (t) => {
+  const https = {
+    ...HTTPS, allowHTTP1: true, ca: HTTPS.cert, requestCert: true, rejectUnauthorized: false
+  }
+  const { port } = await startServer(t, (app) => {
+    for (const [name, check] of Object.entries(CHECKS)) {
+      app.get(`/${name}`, {
+        async onRequest (request, reply) {
+          if (!check(request.raw.socket as TLSSocket)) return reply.code(401).send()
+        },
+        handler: async () => 'private',
+        websocketHandler: { init () {} }
+      })
+    }
+  }, {
+    // The clients of this test do not poll, and so never receive a close frame.
+    websock: { longPolling: true, drain: { timeoutMs: 50 } },
+    fastify: { http2: true, https } as object
+  })
+
+  for (const [identity, expected] of [[HTTPS, 200], [{}, 401]] as const) {
+    const options = { ...identity, ca: HTTPS.cert, servername: 'localhost' }
+    const session = connect(`https://127.0.0.1:${port}`, options)
+    t.teardown(() => session.destroy())
+    for (const name of Object.keys(CHECKS)) {
+      const get = await statusOf(session, { ':path': `/${name}` })
+      const open = { ':path': `/${name}`, ':method': 'POST', accept: TYPE }
+      const polling = await statusOf(session, open, 'open ')
+      t.strictSame({ get, polling }, { get: expected, polling: expected }, name)
+    }
   }
 })

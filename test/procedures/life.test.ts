@@ -1,8 +1,11 @@
-import t from 'tap'
+import { mock } from 'node:test'
+import t, { type Test } from 'tap'
 import { typed } from '../../src/index.ts'
-import { aborted, brief, procedure, start, statusError } from '../helpers/procedures/server.ts'
+import {
+  aborted, brief, messagesOf, procedure, start, statusError
+} from '../helpers/procedures/server.ts'
 import type { Teardown } from '../helpers/server.ts'
-import { gate, until } from '../helpers/until.ts'
+import { gate, turns, until } from '../helpers/until.ts'
 
 /** Starts one procedure of each kind. Each records its events, and waits for `proceed`. */
 async function startWaiting (t: Teardown) {
@@ -209,4 +212,88 @@ void t.test('a shutdown aborts a stream without a reply, and cleans up first', a
   await server.app.close()
   t.strictSame(events, ['stream cleaned', 'unlocked', 'terminate'])
   await t.rejects(peer.next(), /closed 1012/)
+})
+
+void t.test('a mutation does not start in the same tick as the last cleanup', async (t) => {
+  let isLocked = false
+  async function release (): Promise<void> {
+    await Promise.resolve()
+    isLocked = false
+  }
+  const write = procedure.mutation({
+    handler (_input, { defer }) {
+      if (isLocked) throw new Error('locked')
+      isLocked = true
+      defer(() => { void release() })
+    }
+  })
+  const { peer } = await start(t, { write })
+  for (const ref of [1, 2, 3]) peer.call('write', ref)
+  t.strictSame(await peer.rest(), ['1 ok', '2 ok', '3 ok'])
+})
+
+void t.test('a call that waits for a cleanup is dropped if the server closes', async (t) => {
+  const [cleaned, ended] = [gate(), gate()]
+  const steps: string[] = []
+  const write = procedure.mutation({
+    handler (_input, { defer, ws }) {
+      steps.push('write')
+      defer(() => cleaned.opened)
+      ws?.signal.addEventListener('abort', cleaned.open)
+    }
+  })
+  const { peer } = await start(t, { write }, {
+    options: { rateLimit: { messages: 2, intervalMs: 3_600_000 } },
+    handler: { guard () { steps.push('guard') }, terminate: ended.open }
+  })
+  for (const ref of [1, 2, 3]) peer.call('write', ref)
+  await ended.opened
+  t.strictSame(steps, ['guard', 'write'])
+})
+
+const TIMEOUT_MS = 60_000
+
+/** Leaves a stream and a join that never finish cleaning up, under the manual's fake timers. */
+async function leaveHangingCalls (t: Test): Promise<() => unknown[]> {
+  const never = gate()
+  const { peer, logs } = await start(t, {
+    feed: procedure.stream({ async * handler () { yield await never.opened } }),
+    room: procedure.join({ handler: (_input, call) => { call.defer(() => never.opened) } })
+  }, { options: { terminateTimeoutMs: TIMEOUT_MS } })
+  peer.stream('feed', 1)
+  peer.join('room', 2)
+  await peer.rest()
+  mock.timers.enable({ apis: ['Date', 'setTimeout'], now: Date.now() })
+  t.teardown(() => {
+    mock.timers.reset()
+    never.open()
+  })
+  for (const ref of [1, 2]) peer.leave(ref)
+  await peer.take(1)
+  await turns()
+  return () => messagesOf(logs)
+}
+
+async function tick (ms: number): Promise<void> {
+  mock.timers.tick(ms)
+  await turns()
+}
+
+const BOTH_EXPIRED = [/a stream has not stopped/, /a websocket callback failed/]
+
+void t.test('terminateTimeoutMs expires under fake timers', async (t) => {
+  const logged = await leaveHangingCalls(t)
+  await tick(TIMEOUT_MS)
+  // A busy machine may have stalled.
+  await tick(TIMEOUT_MS / 2)
+  t.match(logged(), BOTH_EXPIRED)
+})
+
+void t.test('a stall of the process does not count towards it', async (t) => {
+  const logged = await leaveHangingCalls(t)
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 400)
+  await tick(TIMEOUT_MS)
+  t.strictSame(logged(), [])
+  await tick(TIMEOUT_MS / 2)
+  t.match(logged(), BOTH_EXPIRED)
 })

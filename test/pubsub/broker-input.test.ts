@@ -1,13 +1,14 @@
 // A node validates and limits what it receives from the broker, whoever has sent it.
-import type { Test } from 'tap'
-import type { EngineListener } from '../../src/index.ts'
+import t, { type Test } from 'tap'
+import { typed, type Engine, type EngineListener } from '../../src/index.ts'
 import { prefixOf } from '../../src/server/questions.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { countUp } from '../../src/testing/engines/node.ts'
+import { connect } from '../helpers/client.ts'
 import { exactTest as test, type FrozenClock } from '../helpers/frozen-clock.ts'
 import { connectManually, startManual } from '../helpers/manual-link.ts'
-import { startUntyped } from '../helpers/server.ts'
-import { turns } from '../helpers/until.ts'
+import { startUntyped, type Teardown, type TestServer } from '../helpers/server.ts'
+import { turns, until } from '../helpers/until.ts'
 
 const KINDS = { publish: 0, presence: 3, close: 4, replace: 7 }
 const SENDER = 'other'
@@ -127,4 +128,43 @@ test('discards a snapshot that continues above 8 MiB', async (t, clock) => {
     broker.receive('p', envelope('presence', { type: 'part', version: 1, part, parts, entries }))
   }
   t.strictSame(websock.stats().presence, { here: 0, elsewhere: 0, nodes: 2 })
+})
+
+const LOWER_LIMIT = 256 * 1024
+
+async function startNode (t: Teardown, engine: Engine): Promise<TestServer> {
+  const server = await startUntyped(t, {
+    schema: { websocket: { send: typed() } },
+    websocketHandler: {
+      async init (_args, ws) {
+        await ws.subscribe('room')
+        return ws.push({ n: 'subscribed' })
+      },
+      handleGap: (_gap: unknown, _state: unknown, ws: any) => ws.push({ n: 'gap' })
+    }
+  }, { websock: { engine } })
+  await until(() => server.app.websock.ready())
+  return server
+}
+
+void t.test("a publication above this node's limit is logged once, and is no gap", async (t) => {
+  const network = new MemoryNetwork()
+  const sender = await startNode(t, network.createEngine())
+  const receiver = await startNode(t, { ...network.createEngine(), maxPayloadBytes: LOWER_LIMIT })
+  const client = await connect(t, receiver.url('/'))
+  await client.next()
+
+  for (const n of [1, 2, 3]) {
+    sender.app.websock.broadcast('room', { n: 'large', text: 'x'.repeat(LOWER_LIMIT) })
+    sender.app.websock.broadcast('room', { n })
+    t.strictSame(await client.nextJson(), { n })
+  }
+  t.equal(receiver.app.websock.stats().engine?.gaps, 0)
+  t.equal(receiver.logs.length, 1)
+  t.match(receiver.logs[0], {
+    level: 40,
+    msg: /^a publication from the broker exceeds this node's payload limit/,
+    topic: /room$/,
+    maxPayloadBytes: LOWER_LIMIT
+  })
 })

@@ -1,10 +1,12 @@
 import { once } from 'node:events'
-import { createServer, request } from 'node:http'
+import { createServer, request, type ServerResponse } from 'node:http'
 import { connect as connectTcp, type AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import type { FastifyInstance } from 'fastify'
 import t from 'tap'
-import websock, { createCaller, createProcedure, type Engine } from '../../src/index.ts'
+import websock, {
+  createCaller, createProcedure, type Engine, type EngineLog
+} from '../../src/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { connect } from '../helpers/client.ts'
 import { exactTest, test } from '../helpers/frozen-clock.ts'
@@ -333,3 +335,48 @@ void t.test('a client of injectWS does not delay the engine', async (t) => {
   await app.close()
   t.strictSame(events, ['engine stopped', 'preClose', 'onClose'])
 })
+
+for (const [kind, topic] of Object.entries({ plain: 'board', kept: LOG })) {
+  void t.test(`a ${kind} broadcast is sent before a preClose hook ends a request`, async (t) => {
+    const inner = new MemoryNetwork({ log: true }).createEngine()
+    const log = inner.log as EngineLog
+    const events: string[] = []
+    const slowly = async <T>(call: () => T): Promise<Awaited<T>> => {
+      for (let i = 0; i < 20; i++) await turns()
+      const result = await call()
+      events.push('sent')
+      return result
+    }
+    const appendOnce: NonNullable<typeof log.appendOnce> =
+      (...args) => slowly(() => log.appendOnce!(...args))
+    const engine: Engine = {
+      ...inner,
+      publish: (name, payload) => name === 't:board'
+        ? slowly(() => inner.publish(name, payload))
+        : inner.publish(name, payload),
+      log: { ...log, appendOnce }
+    }
+    const { app } = buildApp(t)
+    await app.register(websock, { engine })
+    let stream: ServerResponse | undefined
+    app.get('/events', (_request, reply) => {
+      stream = reply.hijack().raw
+      stream.flushHeaders()
+    })
+    // Here an app closes the broker's client, too.
+    app.addHook('preClose', async () => {
+      events.push('preClose')
+      stream?.end()
+    })
+    await app.listen({ host: '127.0.0.1', port: 0 })
+    await until(() => app.websock.ready())
+    const { port } = app.server.address() as AddressInfo
+    const sent = request({ host: '127.0.0.1', port, path: '/events', agent: false }).end()
+    const [response] = await once(sent, 'response')
+    response.resume()
+
+    void app.websock.broadcast(topic as typeof LOG, { n: 1 })
+    await app.close()
+    t.strictSame(events, ['sent', 'preClose'])
+  })
+}

@@ -13,6 +13,7 @@ import {
 import { typed } from '../../src/server/schemas/typed.ts'
 import { startEngine } from '../helpers/brokers/engines.ts'
 import { connect, type Client } from '../helpers/client.ts'
+import { startTwo } from '../helpers/pubsub/cluster.ts'
 import { runs } from '../helpers/random.ts'
 import { startServer, type Teardown } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
@@ -46,7 +47,7 @@ const EXAMPLES: readonly unknown[] = [
 ]
 
 void t.test('a value arrives unchanged on every node, or is rejected for all', async (t) => {
-  const [here, there] = await startTwo(t)
+  const [here, there] = await startReceivers(t)
   const values = fc.anything({ withDate: true, withMap: true, withSet: true, withTypedArray: true })
   await fc.assert(fc.asyncProperty(values, async (value) => {
     const isPublished = tries(() => here.app.websock.publish('infos', value))
@@ -71,7 +72,7 @@ void t.test('every node gets what toJSON returns, and the fields of other instan
     at = new Date(0)
     users = new Map([[1, new Set([new User()])]])
   }
-  const nodes = await startTwo(t)
+  const nodes = await startReceivers(t)
   const { websock } = nodes[0].app
   const plain = { at: new Date(0), users: new Map([[1, new Set([{ name: 'Ann' }])]]) }
   websock.publish('infos', new Row())
@@ -92,7 +93,7 @@ void t.test('a subclass of Date is a Date on every node', async (t) => {
   class LocalDate extends Date {
     override toJSON (): string { return '1970-01-01T01:00:00.000+01:00' }
   }
-  const nodes = await startTwo(t)
+  const nodes = await startReceivers(t)
   nodes[0].app.websock.broadcast('json', { at: new LocalDate(0) })
   for (const { clients } of nodes) {
     t.strictSame(await clients.get('json')?.nextJson(), { at: '1970-01-01T00:00:00.000Z' })
@@ -136,7 +137,7 @@ void t.test('a value whose copy would lose something is rejected without an engi
 })
 
 void t.test('publish rejects an info that cannot be serialized at all', async (t) => {
-  const [here] = await startTwo(t)
+  const [here] = await startReceivers(t)
   const circle: Record<string, unknown> = {}
   circle['self'] = circle
   const rejected = [() => {}, undefined, 5n, { id: 5n }, circle, { get name () { throw Error() } }]
@@ -181,6 +182,39 @@ void t.test('a node that does not know the others yet publishes each value once'
   t.equal(observer.received.length, values.length)
 })
 
+/** What stored messages may have, plus room for the application to wrap what it received. */
+const DEPTH = 1_000 + 50
+
+type Container = readonly [wrap: (inner: unknown) => unknown, unwrap: (outer: any) => unknown]
+
+const CONTAINERS: Readonly<Record<string, Container>> = {
+  arrays: [(inner) => [inner], (outer) => outer[0]],
+  objects: [(inner) => ({ inner }), (outer) => outer.inner],
+  maps: [(inner) => new Map([['inner', inner]]), (outer) => outer.get('inner')],
+  sets: [(inner) => new Set([inner]), (outer) => [...outer][0]]
+}
+
+for (const [name, [wrap, unwrap]] of Object.entries(CONTAINERS)) {
+  void t.test(`an info of ${DEPTH} nested ${name} reaches another node intact`, async (t) => {
+    const network = new MemoryNetwork()
+    const [here, there] = await startTwo(t, () => network.createEngine())
+    const infos: unknown[] = []
+    there.app.websock.subscribe('deep', { handleInfo: (info) => { infos.push(info) } })
+    await there.app.websock.subscriptionReady('deep')
+    // A Date needs tagged JSON, and a string does not.
+    for (const leaf of [new Date(0), 'text']) {
+      let sent: unknown = leaf
+      for (let level = 0; level < DEPTH; level++) sent = wrap(sent)
+      here.app.websock.publish('deep', sent)
+      await until(() => infos.length === 1)
+      let received = infos.pop()
+      for (let level = 0; level < DEPTH; level++) received = unwrap(received)
+      t.strictSame(received, leaf)
+    }
+    t.strictSame(here.logs.filter(({ level }) => level >= 40), [], 'no warnings')
+  })
+}
+
 /** Two nodes with a client each, whose route has these schemas. */
 async function startWith (t: Teardown, websocket: { send?: TSchema, info?: TSchema }) {
   const network = new MemoryNetwork()
@@ -202,7 +236,7 @@ async function startWith (t: Teardown, websocket: { send?: TSchema, info?: TSche
   return [await start(), await start()] as const
 }
 
-async function startTwo (t: Teardown): Promise<[Receiver, Receiver]> {
+async function startReceivers (t: Teardown): Promise<[Receiver, Receiver]> {
   const network = new MemoryNetwork()
   const nodes: [Receiver, Receiver] =
     [await start(t, network.createEngine()), await start(t, network.createEngine())]

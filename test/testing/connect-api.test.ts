@@ -1,3 +1,5 @@
+import proxy from '@fastify/http-proxy'
+import Fastify from 'fastify'
 import t from 'tap'
 import { createProcedure, defineWebsocketRoute, typed } from '../../src/index.ts'
 import { connect } from '../../src/testing/index.ts'
@@ -55,4 +57,18 @@ void t.test('a test that writes calls by hand reads their replies, with dates', 
   client.sendRaw('{"$call":"now","ref":1}')
   const frame = { $reply: 1, result: { at }, $dates: { result: { at: 1 } } }
   t.strictSame(await client.next(), frame)
+})
+
+const proxiedRoute = defineWebsocketRoute({
+  websocketHandler: { procedures: { now: createProcedure().query({ handler: () => ({ at }) }) } }
+})
+
+void t.test('calls a procedure through an app that only proxies its route', async (t) => {
+  const upstream = await startServer(t, (app) => { app.get('/ws', proxiedRoute) })
+  const gateway = Fastify()
+  t.teardown(() => gateway.close())
+  await gateway.register(proxy, { upstream: upstream.app.listeningOrigin, websocket: true })
+
+  await using client = await connect<typeof proxiedRoute>(gateway, '/ws')
+  t.strictSame(await client.api.now(undefined), { at })
 })

@@ -1,7 +1,9 @@
 // Input that has reached the server's machine survives a reset, although the connection has paused.
 import type { Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
 import t, { type Test } from 'tap'
 import type { TerminateReason, WebsocketOptions } from '../../src/index.ts'
+import { startManual } from '../helpers/manual-link.ts'
 import { takeRandomTurns } from '../helpers/one-turn.ts'
 import { randomFrom } from '../helpers/random.ts'
 import { closeFrame, openRaw, text } from '../helpers/raw.ts'
@@ -148,4 +150,21 @@ void t.test('tiny messages far beyond a full mailbox are counted and logged', as
   t.equal(summary.messagesUnhandled, 60_000 - handled)
   t.strictSame(reasons, [{ type: 'remote', code: 4000, reason: '' }])
   t.equal(warnings.length, 1)
+})
+
+void t.test('every chunk that a paused socket has buffered is parsed when it fails', async (t) => {
+  const handled: unknown[] = []
+  let socket!: Duplex
+  const { client, ws, reasons } = await startManual(t, {}, {
+    init ({ request }) { socket = request.raw.socket },
+    handleIn ({ data }) { handled.push(data) }
+  })
+  ws.pause()
+  for (const chunk of [text('a'), text('b'), text('c'), closeFrame(4000)]) await client.send(chunk)
+  t.strictSame(handled, [])
+
+  socket.destroy()
+  await until(() => reasons.length > 0)
+  t.strictSame(handled, ['a', 'b', 'c'])
+  t.strictSame(reasons, [{ type: 'remote', code: 4000, reason: '' }])
 })

@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
-import t from 'tap'
 import type { FastifyRequest } from 'fastify'
+import t from 'tap'
 import websock, { type WebsockOptions } from '../../src/index.ts'
 import { connect, refused, type Client } from '../helpers/client.ts'
 import { test } from '../helpers/frozen-clock.ts'
@@ -249,4 +249,39 @@ void t.test('a wave of upgrades takes several turns, and shares no async context
   await until(() => app.websock.connections.size === count)
   t.ok(inFirstTurn > 0 && inFirstTurn < count)
   t.strictSame(inherited, clients.map(() => undefined))
+})
+
+// The queued messages of a client that has left count for its key, and for nobody else.
+
+void t.test('a key with more backlogs than its limit is rejected until one is done', async (t) => {
+  const recovered = gate()
+  let saved = 0
+  const { url } = await startRoute(t, {
+    async handleIn () {
+      await recovered.opened
+      saved++
+    }
+  }, {}, {
+    websock: { maxConnections: 2, maxConnectionsPerKey: { max: 1, key: ({ url }) => url } }
+  })
+  t.teardown(recovered.open)
+  /** Retries, because the server may see the end of the last socket after its client. */
+  async function visit (user: string): Promise<void> {
+    await until(async () => {
+      const client = await connect(t, url(`/?${user}`)).catch(() => undefined)
+      if (client === undefined) return false
+      client.send('running')
+      client.send('queued')
+      client.close()
+      await client.closed
+      return true
+    })
+  }
+  await visit('ann')
+  await visit('ann')
+  await visit('bob')
+  await t.rejects(connect(t, url('/?ann')), /429/)
+  recovered.open()
+  await until(() => saved === 6)
+  await visit('ann')
 })

@@ -1,8 +1,11 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { gzipSync } from 'node:zlib'
 import t, { type Test } from 'tap'
-import websock from '../../../src/index.ts'
 import { asyncapi } from '../../../src/asyncapi/index.ts'
 import { readPageFiles } from '../../../src/asyncapi/page-files.ts'
+import websock from '../../../src/index.ts'
 import { buildApp, type App } from '../../helpers/server.ts'
 import { describe } from '../documents.ts'
 
@@ -115,4 +118,17 @@ void t.test('the page uses no API that parses markup, and no other host', async 
     t.notMatch(file, /eval\(|new Function|DOMParser|createContextualFragment/)
     t.notMatch(file, /https?:\/\/(?!example|www\.w3\.org)/)
   }
+})
+
+const PAGE = { 'icon.svg': 'icon', 'index.html': 'page', 'main.mjs': 'code', 'style.css': 'style' }
+const STRAY = { '.DS_Store': '', '._main.mjs': '', 'Thumbs.db': '', 'main.mjs~': '' }
+
+const SOURCE =
+  readFileSync(join(import.meta.dirname, '../../../src/asyncapi/page-files.ts'), 'utf8')
+
+// The build embeds what this function returns.
+void t.test('the page omits what file managers and editors leave in its folder', async (t) => {
+  const folder = t.testdir({ 'page-files.ts': SOURCE, page: { ...PAGE, ...STRAY } })
+  const { readPageFiles } = await import(pathToFileURL(join(folder, 'page-files.ts')).href)
+  t.strictSame(Object.fromEntries(readPageFiles()), PAGE)
 })

@@ -1,8 +1,8 @@
 import t from 'tap'
 import {
-  ClientError, createApi, isDeclaredError, joinRoom, queryOf, readStream, ReplyError
+  ClientError, createApi, isDeclaredError, joinRoom, queryOf, readStream, ReplyError, type Client
 } from '../../../src/client/index.ts'
-import { track } from '../../helpers/client/simulation.ts'
+import { simulate, track } from '../../helpers/client/simulation.ts'
 import { lastCall, sentValues, simulateApi } from './procedure-simulation.ts'
 
 const CANCELLED = { statusCode: 499, code: 'FST_WEBSOCK_CANCELLED', message: 'Cancelled' }
@@ -196,4 +196,29 @@ void t.test('each function says what it needs in place of a wrong argument', asy
   t.throws(() => readStream(wrong, 1), /readStream needs a procedure from createApi/)
   t.throws(() => queryOf(wrong, 1), /queryOf needs a procedure from createApi/)
   t.throws(() => isDeclaredError(1, wrong), /isDeclaredError needs a procedure from createApi/)
+})
+
+const RELEASED = 'timeout: no response from the server in time; raise timeoutMs'
+
+void t.test('the timeout of a call names the mistakes that leave calls unanswered', async (t) => {
+  const sim = await simulate(t)
+  const api: any = createApi(sim.client as Client<any>)
+  const call = track(api.greet(undefined, { timeoutMs: 1000 }))
+  const request = track(sim.client.request({}, { timeoutMs: 1000 }))
+  await sim.clock.advance(1100)
+
+  t.match(call.error, { code: 'timeout', sent: true, message: /procedures, not plain functions/ })
+  t.ok(call.error.message.startsWith(RELEASED))
+  t.equal(request.error.message, RELEASED)
+})
+
+void t.test('an AbortController works as the options of a call, as of a request', async (t) => {
+  const { sim, api } = await simulateApi(t)
+  const controller = new AbortController()
+  const errors: unknown[] = []
+  api.cards.list(1, controller).catch((error: unknown) => errors.push(error))
+  controller.abort()
+  await sim.settle()
+  t.strictSame(errors, [controller.signal.reason])
+  t.strictSame(sentValues(sim, '$leave'), [lastCall(sim).ref])
 })

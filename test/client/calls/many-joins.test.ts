@@ -1,12 +1,14 @@
 import t, { type Test } from 'tap'
 import { Type } from 'typebox'
-import { joinRoom, readStream } from '../../../src/client/index.ts'
-import type { WebsocketOptions } from '../../../src/index.ts'
+import { createApi, joinRoom, readStream } from '../../../src/client/index.ts'
+import { typed, type WebsocketOptions } from '../../../src/index.ts'
+import { connect } from '../../helpers/client/connect.ts'
 import { linkToRoute } from '../../helpers/client/memory-route.ts'
 import { track, type Fields, type Options } from '../../helpers/client/simulation.ts'
 import { exactTest } from '../../helpers/frozen-clock.ts'
 import { procedure } from '../../helpers/procedures/server.ts'
-import { turns } from '../../helpers/until.ts'
+import { startUntyped } from '../../helpers/server.ts'
+import { turns, until } from '../../helpers/until.ts'
 import { lastCall, sentValues, simulateApi } from './procedure-simulation.ts'
 
 const ROWS = 100
@@ -129,3 +131,48 @@ void t.test('joins of one topic get a message oldest first, unless they have lef
 
   t.strictSame(received, ['first 1', 'second 1', 'third 1', 'first 2', 'third 2'])
 })
+
+// Joins that start together have more replies than the server's send buffer holds.
+
+const JOINS = 100
+const SNAPSHOT = 'x'.repeat(200_000)
+
+for (const slowPeer of ['close', 'drop', 'wait'] as const) {
+  for (const concurrent of [false, true]) {
+    const title = `joins and rejoins succeed with slowPeer '${slowPeer}', concurrent: ${concurrent}`
+    void t.test(title, async (t) => {
+      const row = procedure.join({
+        concurrent,
+        handler (_input, call) {
+          call.send('first')
+          return concurrent ? Promise.resolve(SNAPSHOT) : SNAPSHOT
+        }
+      })
+      const { url } = await startUntyped(t, {
+        schema: { websocket: { receive: typed(), send: typed() } },
+        websocketOptions: { slowPeer, maxBufferedBytes: 100_000 },
+        websocketHandler: {
+          handleIn: (_message, _state, ws) => ws.close(1012),
+          procedures: { row, ping: procedure.query({ handler: () => null }) }
+        }
+      })
+      const client = connect(t, url('/'))
+      const api: any = createApi(client as never)
+      const seen = { joins: 0, messages: 0, closes: [] as number[] }
+      client.subscribe((state) => { if (state.status === 'waiting') seen.closes.push(state.code) })
+      await api.ping()
+      for (let count = 0; count < JOINS; count++) {
+        joinRoom(api.row, undefined, {
+          onJoin: () => { seen.joins++ },
+          onMessage: () => { seen.messages++ }
+        })
+      }
+      await until(() => seen.messages === JOINS || seen.closes.length > 0)
+      t.strictSame(seen, { joins: JOINS, messages: JOINS, closes: [] })
+
+      client.send({ event: 'restart' })
+      await until(() => seen.messages === 2 * JOINS || seen.closes.length > 1)
+      t.strictSame(seen, { joins: 2 * JOINS, messages: 2 * JOINS, closes: [1012] })
+    })
+  }
+}

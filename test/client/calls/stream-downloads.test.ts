@@ -59,3 +59,16 @@ void t.test('reports parallel downloads no more often than one', async (t) => {
   t.strictSame(sentValues(sim, 'count'), [2, 4])
   for (const { stream } of downloads) await stream.return?.()
 })
+
+void t.test('a stream reports its progress while its window is still in transit', async (t) => {
+  const { sim, api } = await simulateApi(t)
+  const stream = readStream(api.cards.words, 1)
+  // Half of the window would take longer than the server's default `stallTimeoutMs`.
+  for (let seconds = 2; seconds <= 30; seconds += 2) {
+    const next = stream.next()
+    await sim.clock.advance(2000)
+    sim.socket.push({ $to: lastCall(sim).ref, $message: seconds })
+    await next
+  }
+  t.strictSame(sentValues(sim, 'count'), [5, 10])
+})

@@ -1,11 +1,12 @@
 import t from 'tap'
-import { connect } from '../../helpers/client.ts'
+import { createProcedure } from '../../../src/index.ts'
+import { connect, type Client } from '../../helpers/client.ts'
 import { startEndings, type Loose } from '../../helpers/endings.ts'
 import { test } from '../../helpers/frozen-clock.ts'
 import { frame, openRaw, text, wire, wireUntilClose } from '../../helpers/raw.ts'
 import { later } from '../../helpers/scripted-callbacks.ts'
-import { startServer } from '../../helpers/server.ts'
-import { gate } from '../../helpers/until.ts'
+import { startServer, startUntyped, type App } from '../../helpers/server.ts'
+import { gate, until } from '../../helpers/until.ts'
 import { VIOLATIONS } from '../../hostile/violations.ts'
 
 void t.test('a protocol violation closes the connection with a specific error', async (t) => {
@@ -175,3 +176,41 @@ void t.test('terminate runs without a state whenever init returns without one', 
     t.strictSame(endings.ends.map(({ state }) => state), [undefined], title)
   }
 })
+
+// `init` asks the client for its credentials, and the connection closes before it has answered.
+
+const CLOSES = [
+  ['the client closes', 'drop', (client: Client) => client.close()],
+  ['the client drops', 'drop', (client: Client) => client.socket.terminate()],
+  ['the app shuts down', 'drop', (_client: Client, app: App) => app.websock.drain()],
+  ['the app shuts down', 'finish', (_client: Client, app: App) => app.websock.drain()]
+] as const
+
+for (const [cause, shutdownMessages, close] of CLOSES) {
+  void t.test(`no callback runs when ${cause}, with '${shutdownMessages}'`, async (t) => {
+    const called: string[] = []
+    const record = (name: string) => () => { called.push(name) }
+    const { app, logs, url } = await startUntyped(t, {
+      schema: { websocket: { send: { type: 'object' }, receive: { type: 'object' } } },
+      websocketOptions: { shutdownMessages },
+      websocketHandler: {
+        init: async (_args, ws) => ws.ok({ user: await ws.ask({}, { timeoutMs: 600_000 }) }),
+        procedures: { save: createProcedure().mutation({ handler: record('save') }) },
+        handleIn: record('handleIn'),
+        handleDrain: record('handleDrain'),
+        terminate: record('terminate')
+      }
+    }, { level: 'info' })
+    const client = await connect(t, url('/'))
+    client.send({ $call: 'save', ref: '1' })
+    client.send({})
+    await until(() => app.websock.stats().routes['/']?.messagesReceived === 2)
+    await close(client, app)
+    await until(() => logs.some(({ msg }) => msg === 'websocket closed'))
+
+    t.strictSame(called, [])
+    const entry = logs.find(({ msg }) => msg === 'websocket closed')
+    t.equal(entry?.['messagesUnhandled'], 2)
+    t.equal(await app.websock.ref(String(entry?.websocket)).replace(), false)
+  })
+}

@@ -1,8 +1,9 @@
 import t, { type Test } from 'tap'
 import { PollingWebSocket } from '../../../src/client/polling/index.ts'
 import { createProcedure, defineWebsocketRoute } from '../../../src/index.ts'
-import { drive } from '../../../src/testing/index.ts'
+import { drive, injectWebSocket } from '../../../src/testing/index.ts'
 import { connect } from '../../helpers/client.ts'
+import { loadReact, renderHook } from '../../helpers/client/react.ts'
 import { apiOf, errorOf, untilClosed } from '../../helpers/example/plugins.ts'
 import { ANOTHER_USER, claimsOf, skipSeconds, startLogin, stopDate } from '../../helpers/login.ts'
 import { gate, until } from '../../helpers/until.ts'
@@ -275,4 +276,28 @@ void t.test('a login with an infinite exp never expires', async (t) => {
   await using driven = await driveWith('ann Infinity')
   await driven.advance(100 * 86_400_000)
   t.equal(driven.end, undefined)
+})
+
+void t.test('a join outlasts an expiry without an error', async (t) => {
+  let joins = 0
+  const room = createProcedure().join({ handler: () => ++joins })
+  const { app, handled, open, sign } = await startLogin(t, { handler: { procedures: { room } } })
+  const { client, ends } = open({
+    auth: { user: 'ann', getToken: () => sign('ann', 1800) }, WebSocket: injectWebSocket(app)
+  })
+  const api = apiOf(client)
+  const react = loadReact()
+  const errors = new Set<unknown>()
+  const hook = renderHook(t, react, () => {
+    const join = react.hooks.useJoin(api.room, undefined) as any
+    errors.add(join.error)
+    return join
+  }, {})
+  await hook.until(({ status }) => status === 'live')
+
+  skipSeconds(t, 1801)
+  client.send({ value: 2 })
+  await hook.until(({ status, value }) => status === 'live' && value === 2)
+  await until(() => handled.length === 2)
+  t.strictSame([ends, [...errors]], [['3000 login expired'], [undefined]])
 })

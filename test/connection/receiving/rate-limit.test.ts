@@ -1,10 +1,11 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import t from 'tap'
+import { typed, type WebsocketOptions } from '../../../src/index.ts'
 import { TokenBuckets } from '../../../src/server/connection/receiving/rate-limit.ts'
-import type { WebsocketOptions } from '../../../src/index.ts'
+import { TEXT_PING } from '../../../src/wire/text-ping.ts'
 import { startEndings } from '../../helpers/endings.ts'
 import { closeFrame, frame, openRaw, text, wire, wireUntilClose } from '../../helpers/raw.ts'
-import type { Teardown } from '../../helpers/server.ts'
+import { startServer, type Teardown } from '../../helpers/server.ts'
 import { until, watchProcess } from '../../helpers/until.ts'
 
 const HOUR = 3_600_000
@@ -89,4 +90,20 @@ void t.test('a wait above the maximum timer delay causes no warning', async (t) 
   await until(() => server.app.websock.stats().heldReaders.count === 1)
   for (let n = 0; n < 10; n++) await turn()
   t.strictSame(warnings, [])
+})
+
+void t.test('only the first text ping is exempt from the rate limit', async (t) => {
+  const server = await startServer(t, async (app) => {
+    app.get('/', {
+      schema: { websocket: { receive: typed<number>(), send: typed<number>() } },
+      websocketOptions: { rateLimit: { messages: 2, intervalMs: 3_600_000 } },
+      websocketHandler: { handleIn: (message, _state, ws) => ws.push(message) }
+    })
+  })
+  const raw = await openRaw(t, server.port)
+  raw.write(Buffer.concat([TEXT_PING, '1', TEXT_PING, '2'].map((data) => text(data))))
+  const frames = await wireUntilClose(raw)
+  t.strictSame(
+    frames.filter((frame) => frame !== `text ${TEXT_PING}`), ['text 1', 'close 1008 rate limit']
+  )
 })

@@ -1,13 +1,15 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import t, { type Test } from 'tap'
 import { Type } from '@fastify/type-provider-typebox'
-import type { WebsocketOptions, WebsocketRef as Ref, WebsocketContext } from '../../../src/index.ts'
+import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
+import t, { type Test } from 'tap'
+import { z } from 'zod'
+import type { WebsocketContext, WebsocketOptions, WebsocketRef as Ref } from '../../../src/index.ts'
 import { connect, connectAndSend } from '../../helpers/client.ts'
 import {
   closeFrame, connectRaw, handshake, openRaw, text, wire, type RawClient
 } from '../../helpers/raw.ts'
 import {
-  startRoute, startServer, startUntyped, type Handler, type Teardown
+  addUntyped, startRoute, startServer, startUntyped, type Handler, type Teardown
 } from '../../helpers/server.ts'
 import { gate, turns, until } from '../../helpers/until.ts'
 
@@ -299,4 +301,49 @@ void t.test('a late task can send after a FIN, but not after a close frame', asy
   t.strictSame(wire(closing), ['text ready', 'close 1000'])
   await until(() => answers.length === 2)
   t.strictSame(answers, [true, false])
+})
+
+const said = Type.Object({ event: Type.Literal('said'), text: Type.String() })
+const left = Type.Object({ event: Type.Literal('left') })
+const json = JSON.stringify({ event: 'said', text: 'hello' })
+const HINT = /Pass the message itself, without JSON\.stringify/
+
+/** Returns the message of the error with which `init` closes its connection. */
+async function failureOf (
+  t: Teardown, send: object, init: (ws: any) => unknown
+): Promise<string | undefined> {
+  const { url, logs } = await startServer(t, (app) => {
+    if (send instanceof z.ZodType) {
+      app.setValidatorCompiler(validatorCompiler).setSerializerCompiler(serializerCompiler)
+    }
+    const websocketHandler = { init: (_args: unknown, ws: unknown) => init(ws) }
+    addUntyped(app, { '/': { schema: { websocket: { send } }, websocketHandler } })
+  })
+  await (await connect(t, url('/'))).closed
+  return logs.find(({ err }) => err?.code === 'FST_WEBSOCK_UNSENDABLE')?.err?.message
+}
+
+void t.test('the error for a message that is JSON already says so', async (t) => {
+  for (const [name, send] of Object.entries({
+    'an object': said,
+    'a union': Type.Union([said, left]),
+    'optional fields': Type.Partial(said),
+    zod: z.object({ event: z.literal('said'), text: z.string() })
+  })) {
+    t.match(await failureOf(t, send, (ws) => { ws.send(json) }), HINT, name)
+  }
+})
+
+void t.test('ws.push and a broadcast get the same hint', async (t) => {
+  t.match(await failureOf(t, said, (ws) => ws.push(json)), HINT)
+  t.match(await failureOf(t, said, (ws) => {
+    ws.subscribe('room')
+    ws.server.websock.broadcast('room', json)
+  }), HINT)
+})
+
+void t.test('a string that is not JSON gets no such hint', async (t) => {
+  const failure = await failureOf(t, said, (ws) => { ws.send('tick') })
+  t.type(failure, 'string')
+  t.notMatch(failure, /JSON\.stringify/)
 })

@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import t from 'tap'
 import { typed } from '../../../src/index.ts'
-import { connectAndSend, type Client, type Data } from '../../helpers/client.ts'
+import { connect, connectAndSend, type Client, type Data } from '../../helpers/client.ts'
 import { startRoute, startUntyped, type Handler, type Teardown } from '../../helpers/server.ts'
 
 /** Connects a client that is subscribed to `room`, and triggers `handleIn` once. */
@@ -174,4 +174,41 @@ void t.test('an array of messages survives a codec that reuses its output buffer
   })
   const client = await connectAndSend(t, server.url('/'), Buffer.of(0))
   t.strictSame(await receive(client, 6), [1, 2, 3, 4, 5, 6].map((byte) => Buffer.of(byte)))
+})
+
+/**
+ * Runs a callback that starts a task which sends immediately, broadcasts to its own topic, and ends
+ * with `finish`. Returns the next `count` messages.
+ */
+async function triggerWithBroadcast (
+  t: Teardown, count: number, finish: (ws: any) => any
+): Promise<unknown[]> {
+  const server = await startRoute(t, {
+    init (_args, ws) { ws.subscribe('room') },
+    handleIn (_message, _state, ws) {
+      ws.run(() => { ws.send('task') })
+      ws.server.websock.broadcast('room', 'broadcast')
+      return finish(ws)
+    }
+  })
+  const client = await connect(t, server.url('/'))
+  client.send('start')
+  const received: unknown[] = []
+  while (received.length < count) received.push(await client.next())
+  return received
+}
+
+void t.test('the broadcast arrives although the callback then unsubscribes', async (t) => {
+  const received = await triggerWithBroadcast(t, 2, (ws) => { ws.unsubscribe('room') })
+  t.strictSame(received, ['task', 'broadcast'])
+})
+
+void t.test('without a result, the messages arrive in call order', async (t) => {
+  t.strictSame(await triggerWithBroadcast(t, 2, () => {}), ['task', 'broadcast'])
+  t.strictSame(await triggerWithBroadcast(t, 2, (ws) => ws.stop()), ['task', 'broadcast'])
+})
+
+void t.test('the broadcast precedes a result, and the task follows it', async (t) => {
+  const received = await triggerWithBroadcast(t, 3, (ws) => ws.push('result'))
+  t.strictSame(received, ['broadcast', 'result', 'task'])
 })

@@ -4,7 +4,9 @@ import t, { type Test } from 'tap'
 import type { WebsocketOptions } from '../../../src/index.ts'
 import { connect, refused, type Client } from '../../helpers/client.ts'
 import { test } from '../../helpers/frozen-clock.ts'
-import { echo, startServer, startUntyped, type UntypedRoute } from '../../helpers/server.ts'
+import {
+  echo, startRoute, startServer, startUntyped, type UntypedRoute
+} from '../../helpers/server.ts'
 import { pass } from '../../helpers/shutdown.ts'
 import { gate, turns, until } from '../../helpers/until.ts'
 
@@ -254,4 +256,37 @@ void t.test('an onSend hook that parses payloads must skip the 101', async (t) =
   t.equal((await refused(literal.url('/'))).status, 500)
   const { url } = await startWithHook(true)
   t.equal(await (await connect(t, url('/'))).ask('a'), 'a')
+})
+
+// Runs the advice of the migration page on a close listener that deletes a user's entry.
+
+void t.test('comparing ws.id keeps an entry when terminate follows the next init', async (t) => {
+  const entries = new Map<string, string>()
+  const callbacks: string[] = []
+  const work = gate()
+  const { app, url } = await startRoute(t, {
+    init (_args, ws) {
+      callbacks.push('init')
+      entries.set('ann', ws.id)
+      ws.run(() => work.opened)
+      return ws.push(ws.id)
+    },
+    terminate (_reason, _state, ws) {
+      callbacks.push('terminate')
+      if (entries.get('ann') === ws.id) entries.delete('ann')
+    }
+  }, { terminateTimeoutMs: 60_000 })
+
+  const oldPage = await connect(t, url('/'))
+  oldPage.close()
+  await oldPage.closed
+  const newPage = await connect(t, url('/'))
+  const newId = await newPage.next()
+  work.open()
+  await until(() => callbacks.includes('terminate'))
+  t.strictSame(callbacks, ['init', 'init', 'terminate'])
+  t.equal(entries.get('ann'), newId)
+
+  await app.close()
+  t.equal(entries.size, 0)
 })

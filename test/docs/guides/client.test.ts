@@ -1,12 +1,16 @@
-// Runs the client guide's examples of failed and resent messages, and the receipts of the protocol.
+// Runs the guide "Client".
 import t, { type Test } from 'tap'
 import { typed } from '../../../src/index.ts'
 import { connect } from '../../helpers/client.ts'
-import { findCodeBlock, openClient, type AnyClient } from '../../helpers/example/plugins.ts'
+import { apiOf, findCodeBlock, openClient, type AnyClient } from '../../helpers/example/plugins.ts'
+import { evaluateBlock, procedure } from '../../helpers/manual/procedure-blocks.ts'
 import { runBlock, runCode } from '../../helpers/manual/run-block.ts'
+import { startProxy } from '../../helpers/proxy.ts'
 import { askForReceipts } from '../../helpers/receipt-token.ts'
 import { startRoute, startUntyped } from '../../helpers/server.ts'
 import { gate, until } from '../../helpers/until.ts'
+
+// Runs the client guide's examples of failed and resent messages, and the receipts of the protocol.
 
 const PAGE = 'guides/client'
 const TOKEN = 'websock-handover=4821r'
@@ -96,6 +100,71 @@ void t.test('a request gets two receipts, and a goodbye the final one', async (t
   client.socket.send('third')
   t.equal(await client.ask(`${TOKEN} 4000 `), `${TOKEN}{"done":3,"begun":3}`)
   t.strictSame(await client.closed, { code: 4000, reason: '' })
+})
+
+// Runs the first example of the guide "Client".
+
+void t.test('the client sends its message, and prints the response', async (t) => {
+  const { url } = await startUntyped(t, {
+    schema: { websocket: { receive: typed(), send: typed() } },
+    websocketHandler: {
+      handleIn: ({ text }, _state, ws) => ws.push({ event: 'said', from: 'ann', text })
+    }
+  })
+  const printed: string[] = []
+  await runBlock('guides/client', 'chatRoute', {
+    connect: (_url: string, options: object) => openClient(t, url('/'), options),
+    console: { log: (line: string) => printed.push(line) }
+  })
+  await until(() => printed.length > 0)
+  t.strictSame(printed, ['ann: hello'])
+})
+
+// Runs the advice of the guide "Client" on audio, game input and cursors.
+
+/** Connects the guide's client, with options for its queue, and takes it offline. */
+async function goOffline (t: Test, queue = {}) {
+  const received: unknown[] = []
+  const { port } = await startUntyped(t, {
+    schema: { websocket: { receive: typed() } },
+    websocketHandler: {
+      handleIn ({ x }) { received.push(x) },
+      procedures: { save: procedure.mutation({ handler () { received.push('save') } }) }
+    }
+  })
+  const proxy = await startProxy(t, port)
+  const connect = () => openClient(t, `ws://127.0.0.1:${proxy.port}/`, { queue })
+  const { client, sendCursor } = await evaluateBlock(
+    'guides/client', 'sendCursor', '{ client, sendCursor }', { connect }
+  )
+  await until(() => client.getSnapshot().status === 'open')
+  proxy.disconnect()
+  await until(() => client.getSnapshot().status !== 'open')
+  const save = () => apiOf(client).save(undefined, { retry: true })
+  return { client, sendCursor, save, proxy, received }
+}
+
+void t.test('cursors that move while the client is offline displace no call', async (t) => {
+  const { sendCursor, save, proxy, received } = await goOffline(t)
+  const first = save()
+  for (let x = 0; x < 2000; x++) sendCursor(x, 0)
+  proxy.reconnect()
+  await Promise.all([first, save()])
+  sendCursor(2000, 0)
+  await until(() => received.includes(2000))
+  t.strictSame(received, ['save', 'save', 2000])
+})
+
+void t.test('drop-oldest keeps the newest frames, and evicts a call with retry', async (t) => {
+  const queue = { maxMessages: 50, policy: 'drop-oldest' }
+  const { client, save, proxy, received } = await goOffline(t, queue)
+  const saved = save()
+  const frames = Array.from({ length: 60 }, (_, x) => x)
+  for (const x of frames) client.send({ x })
+  await t.rejects(saved, { code: 'dropped' })
+  proxy.reconnect()
+  await until(() => received.includes(59))
+  t.strictSame(received, frames.slice(-50))
 })
 
 /** Starts a route that records each message, except those for which its callback throws. */

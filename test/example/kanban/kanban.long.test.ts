@@ -1,11 +1,14 @@
-// Ann and Bob work on one board in Chromium. Each step continues where the previous one ended.
+// The kanban app in Chromium.
 import jsonwebtoken from 'jsonwebtoken'
-import t from 'tap'
-import { skipWithout } from '../../helpers/browser.ts'
-import { startExample } from '../../helpers/example.ts'
+import type { Page } from 'playwright-core'
+import t, { type Test } from 'tap'
+import { openPage, skipWithout } from '../../helpers/browser.ts'
+import { startExample, type ExampleServer } from '../../helpers/example.ts'
 import { openAs } from '../../helpers/example/kanban-tab.ts'
 import { sendJson } from '../../helpers/example/plugins.ts'
 import { until, untilAnswered } from '../../helpers/until.ts'
+
+// Ann and Bob work on one board in Chromium. Each step continues where the previous one ended.
 
 const skip = skipWithout('chromium')
 const MARKUP = '<img src=x onerror=alert(1)>'
@@ -280,3 +283,74 @@ void t.test('with several workers, the page says what it needs', async (t) => {
   t.match(await response.text(), 'Start the server without WORKERS')
   await server.stop()
 })
+
+// The header of the kanban app in Chromium, which `useRefetchOn` keeps current.
+
+const LINKS = 'nav[data-live=true] a'
+
+void t.test('the boards and counts of one user follow the changes of another', {
+  skip: skipWithout('chromium')
+}, async (t) => {
+  const server = await startExample(t)
+  const ann = await openAs(t, server.port, 'Ann')
+  const dee = await openAs(t, server.port, 'Dee')
+  const mobile = await dee.page.locator(`${LINKS}:has(small)`).textContent() as string
+
+  await ann.button('Members').click()
+  await ann.button('Add Dee Moreau').click()
+  await dee.shows(t, LINKS, ['Website launch6 open', mobile])
+  await ann.closeDialog()
+
+  await ann.card('Choose a typeface').getByLabel('Move to In progress').click()
+  await dee.shows(t, LINKS, ['Website launch7 open', mobile])
+
+  dee.network.disconnect()
+  await dee.shows(t, LINKS, [])
+  await ann.card('Choose a typeface').getByLabel('Move to Done').click()
+  await ann.shows(t, 'nav [aria-current] small', ['6 open'])
+  await dee.goOnline()
+  await dee.shows(t, LINKS, ['Website launch6 open', mobile])
+
+  await ann.button('Members').click()
+  await ann.button('Remove Dee Moreau').click()
+  await dee.shows(t, LINKS, [mobile])
+  t.strictSame(ann.problems, [])
+})
+
+void t.test("a card is overdue from the viewer's next day on", { skip }, async (t) => {
+  const server = await startExample(t)
+  const author = await openBoard(t, server, 'UTC', '2030-01-01T12:00Z')
+  await author.getByRole('button', { name: 'New card' }).click()
+  await author.getByLabel('Title').fill('Due soon')
+  await author.getByLabel('Due date').fill('2030-01-15')
+  await author.getByRole('button', { name: 'Add card' }).click()
+
+  for (const [timezoneId, now, badge] of [
+    ['America/Los_Angeles', '2030-01-15T16:30-08:00', 'Jan 15'],
+    ['America/Los_Angeles', '2030-01-16T00:00-08:00', 'Jan 15, overdue'],
+    ['Asia/Kolkata', '2030-01-15T23:59+05:30', 'Jan 15'],
+    ['Asia/Kolkata', '2030-01-16T00:00+05:30', 'Jan 15, overdue']
+  ] as const) {
+    const page = await openBoard(t, server, timezoneId, now)
+    t.equal(await page.textContent('.card:has-text("Due soon") .due'), badge, now)
+  }
+})
+
+void t.test('the demo board has an overdue card where the date is behind UTC', {
+  skip
+}, async (t) => {
+  const server = await startExample(t)
+  const midnightUtc = new Date().setUTCHours(0, 0, 0, 0)
+  const page = await openBoard(t, server, 'America/Los_Angeles', midnightUtc)
+  t.equal(await page.locator('.card .overdue').count(), 1)
+})
+
+async function openBoard (
+  t: Test, server: ExampleServer, timezoneId: string, now: string | number
+): Promise<Page> {
+  const { page } = await openPage(t, server.http('/kanban'), { timezoneId })
+  await page.clock.setFixedTime(now)
+  await page.getByRole('button', { name: 'Ann' }).click()
+  await page.waitForSelector('.board[data-live=true]')
+  return page
+}

@@ -1,4 +1,3 @@
-// A reader adds a recipe to the production app, which sets zod's compilers everywhere.
 import { readdirSync, readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { TypeBoxValidatorCompiler } from '@fastify/type-provider-typebox'
@@ -7,10 +6,13 @@ import Fastify, { type FastifyInstance, type FastifyPluginAsync } from 'fastify'
 import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
 import t, { type Test } from 'tap'
 import { loadBuilt, loadExample } from '../../helpers/built.ts'
+import { connect } from '../../helpers/client.ts'
 import { joinRoom, openClient } from '../../helpers/example/plugins.ts'
 import { RECIPES, ROOT } from '../../helpers/manual/pages.ts'
-import { listen } from '../../helpers/server.ts'
+import { listen, startServer, type Teardown } from '../../helpers/server.ts'
 import { until } from '../../helpers/until.ts'
+
+// A reader adds a recipe to the production app, which sets zod's compilers everywhere.
 
 /** The options of all recipes. No request here gets as far as using a database. */
 const OPTIONS = {
@@ -120,4 +122,25 @@ void t.test("such a recipe sends its messages under zod's serializer", async (t)
   app.websock.broadcast('room a', { text: 'hello' })
   await until(() => room.messages.length > 0)
   t.strictSame(room.messages, [{ text: 'hello' }])
+})
+
+const { echoWithZod } = loadExample('recipes/zod') as {
+  echoWithZod: FastifyPluginAsync
+}
+
+async function connectToEcho (t: Teardown) {
+  const server = await startServer(t, (app) => app.register(echoWithZod))
+  return connect(t, server.url('/ws/zod'))
+}
+
+void t.test('applies the transforms of a zod schema', async (t) => {
+  const client = await connectToEcho(t)
+  const echoed = await client.askJson({ event: 'say', text: ' hello ' })
+  t.strictSame(echoed, { event: 'said', text: 'hello' })
+})
+
+void t.test('closes with 1008 for a message that fails the zod schema', async (t) => {
+  const client = await connectToEcho(t)
+  client.send({ event: 'say', text: ' ' })
+  t.equal((await client.closed).code, 1008)
 })

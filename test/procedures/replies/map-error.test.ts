@@ -3,7 +3,7 @@ import { typed } from '../../../src/index.ts'
 import {
   codedError, errorReply, fail, HIDDEN, type Callback
 } from '../../helpers/procedures/failures.ts'
-import { procedure, start, statusError } from '../../helpers/procedures/server.ts'
+import { brief, procedure, start, statusError } from '../../helpers/procedures/server.ts'
 import type { Teardown } from '../../helpers/server.ts'
 
 class RowNotFound extends Error {}
@@ -88,4 +88,11 @@ void t.test('a mapError that is not a function fails at startup', async (t) => {
   await t.rejects(start(t, {}, { handler: { mapError: {} } }), {
     code: 'FST_WEBSOCK_INVALID_HANDLER', message: /`websocketHandler.mapError` must be a function/
   })
+})
+
+void t.test('a join above maxPresenceBytes keeps the status that mapError chose', async (t) => {
+  const { peer } = await start(t, {
+    online: procedure.join({ handler: (_input, { track }) => track('room', 'ann', 'x'.repeat(99)) })
+  }, { options: { maxPresenceBytes: 100 }, handler: { mapError: () => statusError(507) } })
+  t.equal(brief(await peer.enter('online', 1)), '1 507')
 })

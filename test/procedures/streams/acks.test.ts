@@ -1,4 +1,4 @@
-import t from 'tap'
+import t, { type Test } from 'tap'
 import type { WebsocketOptions } from '../../../src/index.ts'
 import { brief, procedure, start } from '../../helpers/procedures/server.ts'
 import type { Teardown } from '../../helpers/server.ts'
@@ -54,3 +54,37 @@ void t.test('a ping frame and a fragment exceed an empty bucket', async (t) => {
   fragmenting.peer.client.socket.send('{"$ack"', { fin: false })
   t.strictSame(await fragmenting.peer.client.closed, RATE_LIMITED)
 })
+
+/** Reads streams of three messages to their end. The rate limit then allows one more message. */
+async function readStreams (t: Test, streamCount: number) {
+  const { peer } = await start(t, {
+    three: procedure.stream({ async * handler () { yield * [1, 2, 3] } }),
+    check: procedure.query({ handler: () => 'open' })
+  }, { options: { rateLimit: { messages: streamCount + 1, intervalMs: 3_600_000 } } })
+  for (let ref = 1; ref <= streamCount; ref++) {
+    peer.stream('three', ref, 128)
+    for (let frame = 0; frame < 4; frame++) await peer.next()
+  }
+  return peer
+}
+
+void t.test('acks that follow the end of a stream are exempt from the rate limit', async (t) => {
+  const peer = await readStreams(t, 1)
+  for (const count of [1, 2, 3]) peer.send({ $ack: 1, count })
+  peer.send({ $call: 'check', ref: 'last' })
+  t.strictSame(await peer.next(), { $reply: 'last', result: 'open' })
+})
+
+const COUNTED_LATE_ACKS = [
+  ['repeated acks', 1, [3, 3, 3]],
+  ['acks of too many messages', 1, [4, 5]],
+  ['acks that are 64 streams late', 65, [1, 2]]
+] as const
+
+for (const [name, streamCount, counts] of COUNTED_LATE_ACKS) {
+  void t.test(`${name} count towards the rate limit`, async (t) => {
+    const peer = await readStreams(t, streamCount)
+    for (const count of counts) peer.send({ $ack: 1, count })
+    t.strictSame(await peer.client.closed, RATE_LIMITED)
+  })
+}

@@ -1,15 +1,15 @@
 import t from 'tap'
 import { MemoryNetwork } from '../../../src/testing/engines/index.ts'
+import { countUp } from '../../../src/testing/engines/node.ts'
 import { createRedis, startRedis } from '../../helpers/brokers.ts'
+import { connectAdmin } from '../../helpers/brokers/redis-clients.ts'
 import { skipWithout } from '../../helpers/browser.ts'
 import { connect } from '../../helpers/client.ts'
-import { countUp } from '../../../src/testing/engines/node.ts'
-import { connectAdmin } from '../../helpers/brokers/redis-clients.ts'
 import { FrozenClock } from '../../helpers/frozen-clock.ts'
 import { startProxy } from '../../helpers/proxy.ts'
 import { SkippingClock } from '../../helpers/pubsub/kept-nodes.ts'
 import {
-  cut, readNumbers, join, room, startPair, startRedisRooms, startRooms, type Joined
+  cut, join, readNumbers, room, startPair, startRedisRooms, startRooms, type Joined
 } from '../../helpers/pubsub/kept-rooms.ts'
 import { turns, until } from '../../helpers/until.ts'
 
@@ -233,4 +233,16 @@ void t.test('the cache of the log stays within maxKeptBytes', { skip }, async (t
   }
   const { bytes, messages } = node.app.websock.stats().kept
   t.ok(bytes <= 20_000 && messages > 0, `${bytes} bytes`)
+})
+
+void t.test('a message that makes Redis disconnect blocks only its own topic', {
+  skip: skipWithout('redis-server')
+}, async (t) => {
+  const { admin, one } = await startPair(t)
+  await admin.ask('CONFIG', 'SET', 'proto-max-bulk-len', '1mb')
+  const broadcast = (id: string, text = '') =>
+    one.app.websock.broadcast(room(id), { event: 'said', n: 1, text })
+  t.equal(await broadcast('a', 'x'.repeat(2_000_000)), undefined)
+  await until(async () => await broadcast('b') !== undefined, 'a message of another topic')
+  t.equal(await broadcast('a'), undefined, 'later messages do not overtake it')
 })

@@ -2,8 +2,10 @@ import type { Test } from 'tap'
 import { createCaller, topic, typed } from '../../../src/index.ts'
 import { MemoryNetwork } from '../../../src/testing/engines/index.ts'
 import { test, type FrozenClock } from '../../helpers/frozen-clock.ts'
-import { aborted, brief, procedure, start, statusError } from '../../helpers/procedures/server.ts'
-import { until } from '../../helpers/until.ts'
+import {
+  aborted, brief, connectPeer, procedure, start, statusError
+} from '../../helpers/procedures/server.ts'
+import { gate, until } from '../../helpers/until.ts'
 
 const LINES = topic<{ Message: object }>('lines', { keep: { messages: 10, ms: 60_000 } })
 
@@ -114,4 +116,37 @@ test('an append that fails rejects the call of a caller with 503', async (t, clo
   const said = (createCaller(procedures, { server: server.app } as never) as any).say()
   await clock.runUntilSettled(said)
   t.equal(await said.catch((error: any) => error.statusCode), 503)
+})
+
+/** How many connections run `handleGap` at a time. */
+const GAP_SLOTS = 50
+
+test('a join that may have missed a revocation does not wait for handleGap', async (t, clock) => {
+  const reloaded = gate()
+  let reloading = 0
+  const watch = procedure.join({ handler: (_input, { revokeOn }) => revokeOn('access') })
+  const network = new MemoryNetwork()
+  const { server, peer, websock } = await start(t, { watch }, {
+    websock: { engine: network.createEngine() },
+    handler: {
+      init (_args, ws) {
+        ws.subscribe('news')
+        return ws.ok({})
+      },
+      async handleGap () {
+        reloading++
+        await reloaded.opened
+      }
+    }
+  })
+  for (let count = 1; count < GAP_SLOTS; count++) await connectPeer(t, server)
+  await clock.runUntil(() => websock.ready())
+  await peer.enter('watch', 1)
+
+  network.goDown()
+  network.goUp()
+  await until(() => reloading === GAP_SLOTS)
+  t.equal(websock.stats().subscriptions, GAP_SLOTS, 'the join has ended')
+  reloaded.open()
+  t.strictSame(await peer.rest(), ['1 ended 503'])
 })

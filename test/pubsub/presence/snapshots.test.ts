@@ -1,4 +1,12 @@
+import Fastify from 'fastify'
 import t from 'tap'
+import websock, { type Engine } from '../../../src/index.ts'
+import { NODE } from '../../../src/server/pubsub/broker/envelope.ts'
+import { MemoryNetwork } from '../../../src/testing/engines/index.ts'
+import { test } from '../../helpers/frozen-clock.ts'
+import { startPresenceNode, USERS } from '../../helpers/pubsub/presence-node.ts'
+import { startServer } from '../../helpers/server.ts'
+import { gate, turns, until } from '../../helpers/until.ts'
 import { keysOf, PresenceNetwork } from './network.ts'
 
 /** Starts `a`, on which ann is tracked, and `b`. */
@@ -98,4 +106,50 @@ void t.test('only snapshots are accepted on the topic of a node', async (t) => {
   t.equal(a.receiveDirect('b', { type: 'bye' }), false)
   t.equal(a.receiveDirect('b', { type: 'part' }), false)
   t.equal(a.stats().nodes, 2)
+})
+
+test('a node requests snapshots as soon as its own topic is confirmed', async (t, clock) => {
+  const network = new MemoryNetwork()
+  const startNode = async (engine: Engine) =>
+    (await startServer(t, () => {}, { websock: { engine } })).app.websock
+  const first = await startNode(network.createEngine())
+  first.track('room', 'ann')
+  await clock.runUntil(() => first.ready())
+
+  const confirmed = gate()
+  const engine = network.createEngine()
+  const second = await startNode({
+    ...engine,
+    async subscribe (topic) {
+      if (topic.startsWith(NODE)) await confirmed.opened
+      return engine.subscribe(topic)
+    }
+  })
+  await clock.runUntil(() => second.stats().presence.nodes === 2)
+  t.strictSame(second.presence('room'), [])
+  confirmed.open()
+  await turns()
+  t.strictSame(second.presence('room').map(({ key }) => key), ['ann'])
+})
+
+void t.test('a node requests snapshots as soon as its own topic is subscribed', async (t) => {
+  // Without periodic heartbeats, nothing else can trigger the request.
+  t.capture(globalThis, 'setInterval', () => setTimeout(() => {}))
+  const network = new MemoryNetwork()
+  const running = await startPresenceNode(t, websock, network.createEngine())
+  running.trackUsers()
+
+  const app = Fastify()
+  t.teardown(() => app.close())
+  const engine = network.createEngine()
+  const subscribe = engine.subscribe.bind(engine)
+  engine.subscribe = async (topic) => {
+    if (topic.startsWith('n:')) {
+      await until(() => app.websock.stats().presence.nodes === 2, 'no heartbeat')
+    }
+    await subscribe(topic)
+  }
+  await app.register(websock, { engine })
+  await app.websock.engineReady()
+  t.equal(app.websock.presence('room').length, USERS)
 })

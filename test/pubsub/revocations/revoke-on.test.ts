@@ -1,9 +1,11 @@
 import t from 'tap'
-import { topic } from '../../../src/index.ts'
-import { drive } from '../../../src/testing/index.ts'
 import { PollingWebSocket } from '../../../src/client/polling/index.ts'
+import { createProcedure, topic } from '../../../src/index.ts'
+import { drive } from '../../../src/testing/index.ts'
+import { connect } from '../../helpers/client.ts'
 import type { Context } from '../../helpers/client/site.ts'
 import { test } from '../../helpers/frozen-clock.ts'
+import { startRoute, startServer } from '../../helpers/server.ts'
 import { gate, until } from '../../helpers/until.ts'
 import { ALL, NONE } from '../faulty-link.ts'
 import { clusterTest, MemoryCluster } from '../memory-cluster.ts'
@@ -359,4 +361,53 @@ void t.test('it closes a connection of drive', async (t) => {
   await using driven = await drive({ websocketHandler: { init } })
   await driven.app.websock.revoke('ann', { statusCode: 401, code: 'LOGGED_OUT' })
   t.strictSame(await driven.closed, { code: 4401, reason: 'LOGGED_OUT' })
+})
+
+// What still runs on a connection with `ws.revokeOn` once `revoke` has been called.
+
+void t.test('a handler whose middleware is running does not start', async (t) => {
+  const [checking, checked, terminated] = [gate(), gate(), gate()]
+  const handler = t.captureFn(() => {})
+  const save = createProcedure().use(async () => {
+    checking.open()
+    await checked.opened
+  }).mutation({ handler })
+  const { app, url } = await startServer(t, (app) => {
+    app.get('/', {
+      websocketHandler: {
+        init (_args, ws) { ws.revokeOn('ann') },
+        procedures: { save },
+        terminate () { terminated.open() }
+      }
+    })
+  })
+  const client = await connect(t, url('/'))
+  client.send(JSON.stringify({ $call: 'save', ref: 1 }))
+  await checking.opened
+  await app.websock.revoke('ann')
+  checked.open()
+  await terminated.opened
+  t.equal(handler.calls.length, 0)
+})
+
+void t.test('terminate runs outside the call, so it can revoke the topic again', async (t) => {
+  const depths: number[] = []
+  let depth = 0
+  const revoke = (): void => {
+    depth++
+    void app.websock.revoke('game')
+    depth--
+  }
+  const { app, url } = await startRoute(t, {
+    init (_args, ws) { ws.revokeOn('game') },
+    terminate () {
+      depths.push(depth)
+      revoke()
+    }
+  })
+  const clients = [await connect(t, url('/')), await connect(t, url('/'))]
+  revoke()
+  for (const { closed } of clients) t.match(await closed, { code: 4403 })
+  await until(() => depths.length === 2)
+  t.strictSame(depths, [0, 0])
 })

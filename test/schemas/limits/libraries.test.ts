@@ -1,6 +1,5 @@
-// The limits of valibot and ArkType change nothing for an ordinary value.
 import { isDeepStrictEqual } from 'node:util'
-import { type } from 'arktype'
+import { scope, type } from 'arktype'
 import t from 'tap'
 import * as v from 'valibot'
 import { procedure, start } from '../../helpers/procedures/server.ts'
@@ -8,6 +7,8 @@ import { FUZZ_SEED, pick, randomFrom, runs } from '../../helpers/random.ts'
 import {
   buildArkType, buildValibot, randomShape, randomValue, type Shape, type Spy
 } from './library-shapes.ts'
+
+// The limits of valibot and ArkType change nothing for an ordinary value.
 
 const MAX_ISSUES = 50
 const VALUES_PER_SCHEMA = 8
@@ -159,3 +160,29 @@ void t.test('an intersection at each level of a large tree stays within the budg
 
   t.equal((await peer.ask('save', tree)).error, undefined)
 })
+
+// V8 hashes numbers without a seed, so a `Map` of numbers from a client can take quadratic time.
+
+const FIRST = 1_000_000_000
+const NUMBERS = Array.from({ length: 20_000 }, (_, index) => FIRST + index)
+
+const SCHEMAS = {
+  uniqueItems: { type: 'array', uniqueItems: true },
+  'a recursive type of ArkType': scope({ json: 'number | json[]' }).export().json
+}
+
+for (const [name, input] of Object.entries(SCHEMAS)) {
+  void t.test(`${name} collects no numbers as the keys of a Map`, async (t) => {
+    const { peer } = await start(t, { save: procedure.query({ input, handler: () => 'valid' }) })
+    const { set } = Map.prototype
+    let largest = 0
+    t.teardown(() => { Reflect.set(Map.prototype, 'set', set) })
+    Reflect.set(Map.prototype, 'set', function (this: Map<any, any>, key: any, value: any) {
+      if (typeof key === 'number' && key >= FIRST) largest = Math.max(largest, this.size)
+      return set.call(this, key, value)
+    })
+
+    t.equal((await peer.ask('save', NUMBERS)).result, 'valid')
+    t.ok(largest < 10, `${largest} keys`)
+  })
+}
