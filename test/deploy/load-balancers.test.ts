@@ -2,7 +2,7 @@
 import t from 'tap'
 import { parse } from 'yaml'
 import { connect } from '../helpers/client.ts'
-import { findCodeBlock } from '../helpers/example/plugins.ts'
+import { findCodeBlock } from '../helpers/manual/pages.ts'
 import { startSessionServer, TRAEFIK_CONFIG } from './sessions.ts'
 
 void t.test('a session is saved with the header for Traefik, and not with wss', async (t) => {

@@ -2,7 +2,7 @@ import cookie from '@fastify/cookie'
 import session, { MemoryStore } from '@fastify/session'
 import type { Session } from 'fastify'
 import { parse } from 'yaml'
-import { findCodeBlock } from '../helpers/example/plugins.ts'
+import { findCodeBlock } from '../helpers/manual/pages.ts'
 import { startServer, type Teardown } from '../helpers/server.ts'
 
 interface Middleware {

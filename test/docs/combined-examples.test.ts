@@ -6,10 +6,9 @@ import { z } from 'zod'
 import { createCaller } from '../../src/index.ts'
 import { loadBuilt } from '../helpers/built.ts'
 import { connect } from '../helpers/client.ts'
-import {
-  apiOf, findCodeBlock, joinRoom, loadPlugin, openClient
-} from '../helpers/example/plugins.ts'
-import { readPage } from '../helpers/manual/pages.ts'
+import { apiOf, joinRoom, openClient } from '../helpers/client/open-client.ts'
+import { loadPlugin } from '../helpers/example/plugins.ts'
+import { findCodeBlock, readPage } from '../helpers/manual/pages.ts'
 import { procedure } from '../helpers/manual/procedure-blocks.ts'
 import { runBlock, runCode } from '../helpers/manual/run-block.ts'
 import { buildApp, listen, startServer, type App, type Teardown } from '../helpers/server.ts'

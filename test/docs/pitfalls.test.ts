@@ -2,7 +2,7 @@
 import t from 'tap'
 import { createApi, joinRoom } from '../../src/client/index.ts'
 import { topic, typed } from '../../src/index.ts'
-import { openClient } from '../helpers/example/plugins.ts'
+import { openClient } from '../helpers/client/open-client.ts'
 import { brief, procedure, start, statusError } from '../helpers/procedures/server.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { startUntyped, type Teardown } from '../helpers/server.ts'

@@ -8,9 +8,9 @@ import { createFolder, startNats } from '../helpers/brokers.ts'
 import { startEngine } from '../helpers/brokers/engines.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { loadExample } from '../helpers/built.ts'
-import { errorOf } from '../helpers/example/plugins.ts'
 import { startProxy } from '../helpers/proxy.ts'
 import { buildApp, type App } from '../helpers/server.ts'
+import { errorOf } from '../helpers/until.ts'
 
 const SERVER = join(import.meta.dirname, '../../example/server.ts')
 

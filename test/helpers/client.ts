@@ -145,3 +145,8 @@ export async function closeCodeOf ({ socket, closed }: Client): Promise<number> 
   await until(() => socket.readyState === socket.CLOSED)
   return (await closed).code
 }
+
+export function sendJson (url: string, method: string, body: object = {}): Promise<Response> {
+  const headers = { 'content-type': 'application/json' }
+  return fetch(url, { method, headers, body: JSON.stringify(body) })
+}

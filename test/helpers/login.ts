@@ -3,7 +3,7 @@ import jwt from '@fastify/jwt'
 import { WebSocket } from 'ws'
 import { defineWebsocketRoute, typed } from '../../src/index.ts'
 import { drive } from '../../src/testing/index.ts'
-import { openClient } from './example/plugins.ts'
+import { openClient } from './client/open-client.ts'
 import { startServer, type App, type Teardown } from './server.ts'
 
 export const SECRET = 'a secret of more than 32 characters'

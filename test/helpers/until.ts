@@ -50,3 +50,10 @@ export function watchProcess (t: Teardown, ...events: string[]): Error[] {
   })
   return seen
 }
+
+/** Resolves with the error that a promise rejects with. Rejects if the promise resolves. */
+export function errorOf (promise: Promise<unknown>): Promise<unknown> {
+  return promise.then((value) => {
+    throw new Error(`expected a rejection, got ${JSON.stringify(value)}`)
+  }, (error: unknown) => error)
+}

@@ -3,10 +3,10 @@ import type { PoolClient } from 'pg'
 import t from 'tap'
 import { startPostgres } from '../helpers/brokers/postgres.ts'
 import { skipWithout } from '../helpers/browser.ts'
-import { apiOf, errorOf, openClient } from '../helpers/example/plugins.ts'
+import { apiOf, openClient } from '../helpers/client/open-client.ts'
 import { procedure } from '../helpers/procedures/server.ts'
 import { startServer } from '../helpers/server.ts'
-import { until } from '../helpers/until.ts'
+import { errorOf, until } from '../helpers/until.ts'
 
 void t.test('@fastify/postgres', { skip: skipWithout('postgres') }, async (t) => {
   const postgres = await startPostgres(t)

@@ -4,8 +4,9 @@ import { join } from 'node:path'
 import t from 'tap'
 import { writeOnceSchema } from '../../src/engines/postgres-engine.ts'
 import { skipWithout } from '../helpers/browser.ts'
-import { findCodeBlock } from '../helpers/example/plugins.ts'
-import { PACKED_PAGES, PRODUCTION_APP, readPage, ROOT } from '../helpers/manual/pages.ts'
+import {
+  findCodeBlock, PACKED_PAGES, PRODUCTION_APP, readPage, ROOT
+} from '../helpers/manual/pages.ts'
 import { installProject, PAGE, runShell, startNode, startTerminal } from './project.ts'
 
 void t.test('the manual shows each file of the project, except for two', async (t) => {

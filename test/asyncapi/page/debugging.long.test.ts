@@ -3,8 +3,8 @@ import t, { type Test } from 'tap'
 import { asyncapi } from '../../../src/asyncapi/index.ts'
 import { createProcedure, typed } from '../../../src/index.ts'
 import { openPage, skipWithout } from '../../helpers/browser.ts'
+import { sendJson } from '../../helpers/client.ts'
 import { startExample } from '../../helpers/example.ts'
-import { sendJson } from '../../helpers/example/plugins.ts'
 import { startServer } from '../../helpers/server.ts'
 
 const options = { skip: skipWithout('chromium'), timeout: 120_000 }

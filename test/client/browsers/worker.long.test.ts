@@ -1,8 +1,9 @@
 // Runs the page and the worker of "Web workers" in the client's reference.
 import t, { type Test } from 'tap'
 import { skipWithout } from '../../helpers/browser.ts'
+import { bundle } from '../../helpers/browser/bundle.ts'
 import { visit } from '../../helpers/browser/cached-page.ts'
-import { bundle, findCodeBlock } from '../../helpers/example/plugins.ts'
+import { findCodeBlock } from '../../helpers/manual/pages.ts'
 import { startServer } from '../../helpers/server.ts'
 import { until } from '../../helpers/until.ts'
 

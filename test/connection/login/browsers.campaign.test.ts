@@ -1,8 +1,8 @@
 // Real browsers log in through real proxies, with a token of the size that the manual allows.
 import t, { type Test } from 'tap'
 import { openPage, skipWithout } from '../../helpers/browser.ts'
+import { bundle, servePage } from '../../helpers/browser/bundle.ts'
 import { Firefox } from '../../helpers/browser/firefox.ts'
-import { bundle, servePage } from '../../helpers/example/plugins.ts'
 import { skipSeconds, startLogin } from '../../helpers/login.ts'
 import { startHaproxy } from '../../helpers/proxy/haproxy.ts'
 import { startNginx } from '../../helpers/proxy/nginx.ts'

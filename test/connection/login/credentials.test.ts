@@ -3,7 +3,7 @@ import t from 'tap'
 import { PollingWebSocket } from '../../../src/client/polling/index.ts'
 import { connect as connectTest } from '../../../src/testing/index.ts'
 import { connect, refused } from '../../helpers/client.ts'
-import { untilClosed } from '../../helpers/example/plugins.ts'
+import { untilClosed } from '../../helpers/client/open-client.ts'
 import {
   ANOTHER_USER, claimsOf, inSeconds, REJECTED, startLogin, withHeaders
 } from '../../helpers/login.ts'

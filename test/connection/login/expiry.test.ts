@@ -3,10 +3,10 @@ import { PollingWebSocket } from '../../../src/client/polling/index.ts'
 import { createProcedure, defineWebsocketRoute } from '../../../src/index.ts'
 import { drive, injectWebSocket } from '../../../src/testing/index.ts'
 import { connect } from '../../helpers/client.ts'
+import { apiOf, untilClosed } from '../../helpers/client/open-client.ts'
 import { loadReact, renderHook } from '../../helpers/client/react.ts'
-import { apiOf, errorOf, untilClosed } from '../../helpers/example/plugins.ts'
 import { ANOTHER_USER, claimsOf, skipSeconds, startLogin, stopDate } from '../../helpers/login.ts'
-import { gate, until } from '../../helpers/until.ts'
+import { errorOf, gate, until } from '../../helpers/until.ts'
 
 type Sign = (user: string) => string
 

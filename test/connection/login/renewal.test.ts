@@ -8,7 +8,7 @@ import { WebSocketServer } from 'ws'
 import { PollingWebSocket } from '../../../src/client/polling/index.ts'
 import { checksumOf } from '../../../src/wire/auth.ts'
 import { connect } from '../../helpers/client.ts'
-import { openClient } from '../../helpers/example/plugins.ts'
+import { openClient } from '../../helpers/client/open-client.ts'
 import {
   claimsOf, LIFE_SECONDS, SECRET, startRenewing, UNTIL_ASKED_MS, withHeaders
 } from '../../helpers/login.ts'

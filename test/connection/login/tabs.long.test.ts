@@ -1,8 +1,8 @@
 // The tabs of a real browser renew their logins with a refresh token that works only once.
 import t, { type Test } from 'tap'
 import { openPage, skipWithout } from '../../helpers/browser.ts'
+import { bundle, servePage } from '../../helpers/browser/bundle.ts'
 import { Firefox } from '../../helpers/browser/firefox.ts'
-import { bundle, servePage } from '../../helpers/example/plugins.ts'
 import { LIFE_SECONDS, startRenewing, UNTIL_ASKED_MS } from '../../helpers/login.ts'
 import { CAMPAIGN } from '../../helpers/scale.ts'
 import { gate, until } from '../../helpers/until.ts'

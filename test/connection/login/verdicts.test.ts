@@ -3,7 +3,7 @@ import { createRemoteJWKSet, exportJWK, generateKeyPair, jwtVerify, SignJWT } fr
 import jsonwebtoken from 'jsonwebtoken'
 import t from 'tap'
 import { connect } from '../../../src/testing/index.ts'
-import { untilClosed } from '../../helpers/example/plugins.ts'
+import { untilClosed } from '../../helpers/client/open-client.ts'
 import { inSeconds, REJECTED, SECRET, skipSeconds, startLogin } from '../../helpers/login.ts'
 import { startServer, type App, type Teardown } from '../../helpers/server.ts'
 import { until } from '../../helpers/until.ts'

@@ -3,7 +3,7 @@ import t, { type Test } from 'tap'
 import { startNats } from '../../helpers/brokers.ts'
 import { openNats } from '../../helpers/brokers/engines.ts'
 import { skipWithout } from '../../helpers/browser.ts'
-import { findCodeBlock } from '../../helpers/example/plugins.ts'
+import { findCodeBlock } from '../../helpers/manual/pages.ts'
 import { turns, until } from '../../helpers/until.ts'
 import { startWithCloseHook } from './close-hook.ts'
 

@@ -10,7 +10,7 @@ import t, { type Test } from 'tap'
 import websock, { type WebsockOptions } from '../../../src/index.ts'
 import { connect as connectToApp } from '../../../src/testing/index.ts'
 import { connect, refused } from '../../helpers/client.ts'
-import { findCodeBlock } from '../../helpers/example/plugins.ts'
+import { findCodeBlock } from '../../helpers/manual/pages.ts'
 import { buildApp, listen, type App } from '../../helpers/server.ts'
 
 const require = createRequire(import.meta.url)

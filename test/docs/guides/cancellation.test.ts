@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { setImmediate as turn } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import { readStream } from '../../../src/client/index.ts'
-import { joinRoom } from '../../helpers/example/plugins.ts'
+import { joinRoom } from '../../helpers/client/open-client.ts'
 import {
   evaluateBlock, openTab, procedure, serveProcedures
 } from '../../helpers/manual/procedure-blocks.ts'

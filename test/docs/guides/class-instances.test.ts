@@ -6,7 +6,7 @@ import { z } from 'zod'
 import { topic, typed, type WebsockOptions } from '../../../src/index.ts'
 import { MemoryNetwork } from '../../../src/testing/engines/index.ts'
 import { connect } from '../../helpers/client.ts'
-import { apiOf, openClient } from '../../helpers/example/plugins.ts'
+import { apiOf, openClient } from '../../helpers/client/open-client.ts'
 import { openTab, procedure, serveProcedures } from '../../helpers/manual/procedure-blocks.ts'
 import { startServer, type App } from '../../helpers/server.ts'
 

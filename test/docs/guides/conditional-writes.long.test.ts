@@ -2,7 +2,7 @@
 import t from 'tap'
 import { createDatabase, startPostgres } from '../../helpers/brokers/postgres.ts'
 import { skipWithout } from '../../helpers/browser.ts'
-import { findCodeBlock } from '../../helpers/example/plugins.ts'
+import { findCodeBlock } from '../../helpers/manual/pages.ts'
 
 void t.test('the SQL of the manual', { skip: skipWithout('postgres') }, async (t) => {
   const db = await createDatabase(t, await startPostgres(t))

@@ -2,7 +2,7 @@
 import { EventEmitter } from 'node:events'
 import t from 'tap'
 import { connect } from '../../helpers/client.ts'
-import { openClient, untilClosed } from '../../helpers/example/plugins.ts'
+import { openClient, untilClosed } from '../../helpers/client/open-client.ts'
 import { exactTest, test } from '../../helpers/frozen-clock.ts'
 import { startBlock } from '../../helpers/manual/run-block.ts'
 import { startRoute, type Teardown } from '../../helpers/server.ts'

@@ -10,10 +10,10 @@ import t, { type Test } from 'tap'
 import { z } from 'zod'
 import { PollingWebSocket } from '../../../src/client/polling/index.ts'
 import { connect } from '../../helpers/client.ts'
-import { apiOf, errorOf, openClient } from '../../helpers/example/plugins.ts'
+import { apiOf, openClient } from '../../helpers/client/open-client.ts'
 import { procedure } from '../../helpers/procedures/server.ts'
 import { startServer, type App, type Handler } from '../../helpers/server.ts'
-import { gate, until } from '../../helpers/until.ts'
+import { errorOf, gate, until } from '../../helpers/until.ts'
 
 const STRING = { type: 'string' }
 const Forbidden = createError('FORBIDDEN', 'Not for %s', 403)

@@ -3,7 +3,7 @@ import t, { type Test } from 'tap'
 import { joinRoom as joinProcedure } from '../../../src/client/index.ts'
 import { typed } from '../../../src/index.ts'
 import { MemoryNetwork } from '../../../src/testing/engines/index.ts'
-import { joinRoom } from '../../helpers/example/plugins.ts'
+import { joinRoom } from '../../helpers/client/open-client.ts'
 import { test, type FrozenClock } from '../../helpers/frozen-clock.ts'
 import {
   evaluateBlock, openTab, procedure, serveProcedures

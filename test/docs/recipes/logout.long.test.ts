@@ -2,9 +2,11 @@
 import { transformSync } from 'esbuild'
 import t, { type Test } from 'tap'
 import { skipWithout } from '../../helpers/browser.ts'
+import { bundle, servePage } from '../../helpers/browser/bundle.ts'
 import { visit } from '../../helpers/browser/cached-page.ts'
 import { startExample } from '../../helpers/example.ts'
-import { bundle, findCodeBlock, servePage, startPlugin } from '../../helpers/example/plugins.ts'
+import { startPlugin } from '../../helpers/example/plugins.ts'
+import { findCodeBlock } from '../../helpers/manual/pages.ts'
 import { startServer } from '../../helpers/server.ts'
 import { untilAnswered } from '../../helpers/until.ts'
 

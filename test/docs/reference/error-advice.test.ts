@@ -8,7 +8,7 @@ import { z } from 'zod'
 import { topic, typed } from '../../../src/index.ts'
 import { websockMetrics } from '../../../src/metrics/index.ts'
 import { ask, connect, endAfter } from '../../helpers/client.ts'
-import { openClient } from '../../helpers/example/plugins.ts'
+import { openClient } from '../../helpers/client/open-client.ts'
 import { readPage } from '../../helpers/manual/pages.ts'
 import { procedure, start } from '../../helpers/procedures/server.ts'
 import {

@@ -2,7 +2,7 @@
 import t, { type Test } from 'tap'
 import { startRedis } from '../../helpers/brokers.ts'
 import { skipWithout } from '../../helpers/browser.ts'
-import { openClient, untilClosed } from '../../helpers/example/plugins.ts'
+import { openClient, untilClosed } from '../../helpers/client/open-client.ts'
 import { startBusyNode } from '../../helpers/pubsub/busy-node.ts'
 import { until } from '../../helpers/until.ts'
 import { logOut, readRevocableHandler, type Sessions } from './kicking.ts'

@@ -1,7 +1,7 @@
 // Runs the reference's example of `ws.revokeOn`, and the advice on unconfirmed revocations.
 import t, { type Test } from 'tap'
 import { MemoryNetwork } from '../../../src/testing/engines/index.ts'
-import { openClient, untilClosed } from '../../helpers/example/plugins.ts'
+import { openClient, untilClosed } from '../../helpers/client/open-client.ts'
 import { startServer } from '../../helpers/server.ts'
 import { gate, until } from '../../helpers/until.ts'
 import { logOut, readRevocableHandler } from './kicking.ts'

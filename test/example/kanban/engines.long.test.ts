@@ -3,8 +3,9 @@ import { createApi, joinRoom } from '../../../src/client/index.ts'
 import { startNats, startRedis } from '../../helpers/brokers.ts'
 import { startPostgres } from '../../helpers/brokers/postgres.ts'
 import { skipWithout } from '../../helpers/browser.ts'
+import { sendJson } from '../../helpers/client.ts'
+import { openClient } from '../../helpers/client/open-client.ts'
 import { startExample, type ExampleServer } from '../../helpers/example.ts'
-import { openClient, sendJson } from '../../helpers/example/plugins.ts'
 import { until } from '../../helpers/until.ts'
 
 const BOARD = { boardId: 'launch' }

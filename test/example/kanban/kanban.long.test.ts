@@ -3,9 +3,9 @@ import jsonwebtoken from 'jsonwebtoken'
 import type { Page } from 'playwright-core'
 import t, { type Test } from 'tap'
 import { openPage, skipWithout } from '../../helpers/browser.ts'
+import { sendJson } from '../../helpers/client.ts'
 import { startExample, type ExampleServer } from '../../helpers/example.ts'
 import { openAs } from '../../helpers/example/kanban-tab.ts'
-import { sendJson } from '../../helpers/example/plugins.ts'
 import { until, untilAnswered } from '../../helpers/until.ts'
 
 // Ann and Bob work on one board in Chromium. Each step continues where the previous one ended.

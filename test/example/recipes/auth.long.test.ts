@@ -1,6 +1,8 @@
 import t from 'tap'
 import { openPage, skipWithout } from '../../helpers/browser.ts'
-import { bundle, findCodeBlock, servePage, startPlugin } from '../../helpers/example/plugins.ts'
+import { bundle, servePage } from '../../helpers/browser/bundle.ts'
+import { startPlugin } from '../../helpers/example/plugins.ts'
+import { findCodeBlock } from '../../helpers/manual/pages.ts'
 import { until } from '../../helpers/until.ts'
 
 const FORM = `

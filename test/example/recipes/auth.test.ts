@@ -1,7 +1,7 @@
 import jwt from '@fastify/jwt'
 import t from 'tap'
-import { connect } from '../../helpers/client.ts'
-import { sendJson, startPlugin } from '../../helpers/example/plugins.ts'
+import { connect, sendJson } from '../../helpers/client.ts'
+import { startPlugin } from '../../helpers/example/plugins.ts'
 import { buildApp, type Teardown } from '../../helpers/server.ts'
 
 const SECRET = 'a secret of more than 32 characters'

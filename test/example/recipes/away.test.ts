@@ -1,5 +1,6 @@
 import t from 'tap'
-import { apiOf, openClient, startPlugin, type AnyClient } from '../../helpers/example/plugins.ts'
+import { apiOf, openClient, type AnyClient } from '../../helpers/client/open-client.ts'
+import { startPlugin } from '../../helpers/example/plugins.ts'
 import { startProxy } from '../../helpers/proxy.ts'
 import { until } from '../../helpers/until.ts'
 

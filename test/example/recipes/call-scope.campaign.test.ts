@@ -8,11 +8,13 @@ import t, { type Test } from 'tap'
 import { createFolder } from '../../helpers/brokers.ts'
 import { startPostgres } from '../../helpers/brokers/postgres.ts'
 import { skipWithout } from '../../helpers/browser.ts'
+import { sendJson } from '../../helpers/client.ts'
+import { apiOf, openClient } from '../../helpers/client/open-client.ts'
 import { startProgram } from '../../helpers/example.ts'
-import { apiOf, errorOf, openClient, sendJson } from '../../helpers/example/plugins.ts'
 import { namedBlocksOf, RECIPES } from '../../helpers/manual/pages.ts'
 import { pin, runNpm } from '../../helpers/npm.ts'
 import { pack } from '../../helpers/pack.ts'
+import { errorOf } from '../../helpers/until.ts'
 
 const require = createRequire(import.meta.url)
 const MIKRO_ORM_VERSIONS = ['6.6.17', '7.2.16']

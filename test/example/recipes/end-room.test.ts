@@ -1,7 +1,7 @@
 import t from 'tap'
-import {
-  createNetwork, joinRoom, openClient, sendJson, startPlugin
-} from '../../helpers/example/plugins.ts'
+import { sendJson } from '../../helpers/client.ts'
+import { joinRoom, openClient } from '../../helpers/client/open-client.ts'
+import { createNetwork, startPlugin } from '../../helpers/example/plugins.ts'
 import type { Teardown } from '../../helpers/server.ts'
 import { until } from '../../helpers/until.ts'
 

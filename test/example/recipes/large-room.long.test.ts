@@ -1,5 +1,6 @@
 import t from 'tap'
-import { createNetwork, joinRoom, openClient, startPlugin } from '../../helpers/example/plugins.ts'
+import { joinRoom, openClient } from '../../helpers/client/open-client.ts'
+import { createNetwork, startPlugin } from '../../helpers/example/plugins.ts'
 import { startProxy } from '../../helpers/proxy.ts'
 import { until } from '../../helpers/until.ts'
 

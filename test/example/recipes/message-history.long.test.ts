@@ -1,10 +1,10 @@
 import t from 'tap'
 import type { Page } from 'playwright-core'
 import { openPage, skipWithout } from '../../helpers/browser.ts'
-import {
-  apiOf, bundle, createNetwork, findCodeBlock, joinRoom, openClient, servePage, startPlugin,
-  type AnyClient, type PluginSetup
-} from '../../helpers/example/plugins.ts'
+import { bundle, servePage } from '../../helpers/browser/bundle.ts'
+import { apiOf, joinRoom, openClient, type AnyClient } from '../../helpers/client/open-client.ts'
+import { createNetwork, startPlugin, type PluginSetup } from '../../helpers/example/plugins.ts'
+import { findCodeBlock } from '../../helpers/manual/pages.ts'
 import { startProxy } from '../../helpers/proxy.ts'
 import type { Teardown } from '../../helpers/server.ts'
 import { until } from '../../helpers/until.ts'

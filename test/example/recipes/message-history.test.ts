@@ -1,12 +1,12 @@
 import t from 'tap'
 import { connect } from '../../helpers/client.ts'
 import {
-  apiOf, createNetwork, errorOf, joinRoom, openClient, startPlugin, type AnyClient,
-  type PluginSetup, type Room
-} from '../../helpers/example/plugins.ts'
+  apiOf, joinRoom, openClient, type AnyClient, type Room
+} from '../../helpers/client/open-client.ts'
+import { createNetwork, startPlugin, type PluginSetup } from '../../helpers/example/plugins.ts'
 import { startProxy } from '../../helpers/proxy.ts'
 import type { Teardown } from '../../helpers/server.ts'
-import { until } from '../../helpers/until.ts'
+import { errorOf, until } from '../../helpers/until.ts'
 
 const LOBBY = { room: 'lobby' }
 

@@ -3,9 +3,8 @@ import { WebSocket } from 'ws'
 import type * as ClientEntry from '../../../src/client/index.ts'
 import { createProcedure, typed } from '../../../src/index.ts'
 import { loadBuilt, loadExample } from '../../helpers/built.ts'
-import { errorOf } from '../../helpers/example/plugins.ts'
 import { startServer } from '../../helpers/server.ts'
-import { gate } from '../../helpers/until.ts'
+import { errorOf, gate } from '../../helpers/until.ts'
 
 // The recipe recognizes the errors of the built client.
 const { connect, createApi } = loadBuilt('fastify-websock/client') as typeof ClientEntry

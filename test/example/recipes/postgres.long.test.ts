@@ -4,13 +4,15 @@ import { createFolder } from '../../helpers/brokers.ts'
 import { startPostgres } from '../../helpers/brokers/postgres.ts'
 import { skipWithout } from '../../helpers/browser.ts'
 import { loadExample } from '../../helpers/built.ts'
+import { sendJson } from '../../helpers/client.ts'
 import {
-  apiOf, errorOf, joinRoom, openClient, sendJson, startPlugin, untilClosed, type AnyClient
-} from '../../helpers/example/plugins.ts'
+  apiOf, joinRoom, openClient, untilClosed, type AnyClient
+} from '../../helpers/client/open-client.ts'
+import { startPlugin } from '../../helpers/example/plugins.ts'
 import { startProxy } from '../../helpers/proxy.ts'
 import type { Teardown } from '../../helpers/server.ts'
 import { startServerProcess } from '../../helpers/server-process.ts'
-import { until } from '../../helpers/until.ts'
+import { errorOf, until } from '../../helpers/until.ts'
 
 interface Node { readonly port: number }
 

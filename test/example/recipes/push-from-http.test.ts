@@ -1,7 +1,7 @@
 import t from 'tap'
-import {
-  createNetwork, joinRoom, openClient, sendJson, startPlugin, type PluginSetup, type Room
-} from '../../helpers/example/plugins.ts'
+import { sendJson } from '../../helpers/client.ts'
+import { joinRoom, openClient, type Room } from '../../helpers/client/open-client.ts'
+import { createNetwork, startPlugin, type PluginSetup } from '../../helpers/example/plugins.ts'
 import { startProxy } from '../../helpers/proxy.ts'
 import type { Teardown } from '../../helpers/server.ts'
 import { until } from '../../helpers/until.ts'

@@ -1,8 +1,7 @@
 import { once } from 'node:events'
 import t from 'tap'
-import {
-  createNetwork, joinRoom, openClient, startPlugin, type Room
-} from '../../helpers/example/plugins.ts'
+import { joinRoom, openClient, type Room } from '../../helpers/client/open-client.ts'
+import { createNetwork, startPlugin } from '../../helpers/example/plugins.ts'
 import { expireTimers } from '../../helpers/expire-timers.ts'
 import { collectGarbage } from '../../helpers/memory.ts'
 import type { Teardown, TestServer } from '../../helpers/server.ts'

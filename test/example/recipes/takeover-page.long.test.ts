@@ -1,7 +1,9 @@
 // Runs the page of the recipe "One connection per user".
 import t from 'tap'
 import { openPage, skipWithout } from '../../helpers/browser.ts'
-import { bundle, findCodeBlock, servePage, startPlugin } from '../../helpers/example/plugins.ts'
+import { bundle, servePage } from '../../helpers/browser/bundle.ts'
+import { startPlugin } from '../../helpers/example/plugins.ts'
+import { findCodeBlock } from '../../helpers/manual/pages.ts'
 import { until } from '../../helpers/until.ts'
 
 void t.test('the page does not connect after a 500, and the next click works', {

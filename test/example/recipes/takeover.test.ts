@@ -1,9 +1,10 @@
 import t from 'tap'
-import {
-  apiOf, errorOf, openClient, sendJson, startPlugin, untilClosed, type AnyClient
-} from '../../helpers/example/plugins.ts'
+import { sendJson } from '../../helpers/client.ts'
+import { apiOf, openClient, untilClosed, type AnyClient } from '../../helpers/client/open-client.ts'
+import { startPlugin } from '../../helpers/example/plugins.ts'
 import { startProxy } from '../../helpers/proxy.ts'
 import type { Teardown } from '../../helpers/server.ts'
+import { errorOf } from '../../helpers/until.ts'
 
 const ENDED = { code: 4409, reason: 'the session has ended' }
 

@@ -7,7 +7,7 @@ import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod
 import t, { type Test } from 'tap'
 import { loadBuilt, loadExample } from '../../helpers/built.ts'
 import { connect } from '../../helpers/client.ts'
-import { joinRoom, openClient } from '../../helpers/example/plugins.ts'
+import { joinRoom, openClient } from '../../helpers/client/open-client.ts'
 import { RECIPES, ROOT } from '../../helpers/manual/pages.ts'
 import { listen, startServer, type Teardown } from '../../helpers/server.ts'
 import { until } from '../../helpers/until.ts'

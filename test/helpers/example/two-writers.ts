@@ -5,10 +5,11 @@ import { WebSocket } from 'ws'
 import { joinRoom } from '../../../src/client/index.ts'
 import type * as Library from '../../../src/index.ts'
 import { loadBuilt } from '../built.ts'
+import { apiOf, openClient } from '../client/open-client.ts'
 import { FUZZ_SEED, pick, randomFrom, type Random } from '../random.ts'
 import { buildApp, listen, type Teardown } from '../server.ts'
 import { gate, turns, until } from '../until.ts'
-import { apiOf, createNetwork, openClient } from './plugins.ts'
+import { createNetwork } from './plugins.ts'
 
 // The kanban imports the built package, so this file does too.
 export const library = loadBuilt('fastify-websock') as typeof Library

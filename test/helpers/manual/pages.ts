@@ -62,3 +62,11 @@ export function linksOf (page: string): Array<{ path: string, anchor: string }> 
       return { path: path === '' ? page : posix.join(posix.dirname(page), path), anchor }
     })
 }
+
+/** Returns the first code block of a page whose opening line or text contains `marker`. */
+export function findCodeBlock (page: string, marker: string): string {
+  const blocks = [...readPage(page).matchAll(/^```.*\n([^]*?)^```$/gm)]
+  const code = blocks.find(([block]) => block.includes(marker))?.[1]
+  if (code === undefined) throw new Error(`${page} has no code block with ${marker}`)
+  return code
+}

@@ -1,8 +1,9 @@
 import { WebSocket } from 'ws'
 import { z } from 'zod'
 import { createProcedure, type WebsockOptions } from '../../../src/index.ts'
-import { apiOf, findCodeBlock, openClient } from '../example/plugins.ts'
+import { apiOf, openClient } from '../client/open-client.ts'
 import { startServer, type Teardown, type TestServer } from '../server.ts'
+import { findCodeBlock } from './pages.ts'
 import { runCode } from './run-block.ts'
 
 export const procedure = createProcedure<{ State: { user: string } }>()

@@ -3,8 +3,8 @@ import { compileFunction } from 'node:vm'
 import { transformSync } from 'esbuild'
 import { Type } from 'typebox'
 import * as library from '../../../src/index.ts'
-import { findCodeBlock } from '../example/plugins.ts'
 import { startServer, type Teardown, type TestServer } from '../server.ts'
+import { findCodeBlock } from './pages.ts'
 
 const require = createRequire(import.meta.url)
 
