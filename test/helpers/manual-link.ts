@@ -2,30 +2,49 @@ import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import type { TerminateReason, WebsockOptions } from '../../src/index.ts'
 import { handshake, RawClient, type Headers } from './raw.ts'
-import { startRoute, type App, type Handler, type ServerOptions, type Teardown } from './server.ts'
+import {
+  startUntyped, type App, type Handler, type ServerOptions, type Teardown, type UntypedRoute
+} from './server.ts'
 import { turns } from './until.ts'
 
 type Context = Parameters<NonNullable<Handler['handleIn']>>[2]
+
+export const DEFLATE_OFFER = { 'Sec-WebSocket-Extensions': 'permessage-deflate' }
 
 /** Starts a server with one route and one `ManualClient`, whose `ws` and reasons it returns. */
 export async function startManual (
   t: Teardown, options: WebsockOptions = {}, handler: Handler = {}, server: ServerOptions = {}
 ) {
-  const contexts: Context[] = []
   const reasons: TerminateReason[] = []
-  const { app, logs } = await startRoute(t, {
+  const websocketHandler: Handler = {
     ...handler,
-    init (args, ws) {
-      contexts.push(ws as never)
-      return handler.init?.(args, ws)
-    },
     terminate (reason, state, ws) {
       reasons.push(reason)
       return handler.terminate?.(reason, state, ws)
     }
-  }, {}, { ...server, websock: options })
-  const client = await connectManually(t, app, { 'Sec-WebSocket-Extensions': 'permessage-deflate' })
-  return { app, logs, client, ws: contexts[0]!, reasons }
+  }
+  const route = { websocketHandler } as UntypedRoute
+  const started = await startManualRoute(t, route, { ...server, websock: options }, DEFLATE_OFFER)
+  return { ...started, ws: started.ws as Context, reasons }
+}
+
+/** Starts a server with this route and one `ManualClient`. `ws` and `socket` are the server's. */
+export async function startManualRoute (
+  t: Teardown, route: UntypedRoute, options: ServerOptions = {}, headers: Headers = {}
+) {
+  let opened!: { ws: any, socket: Duplex }
+  const server = await startUntyped(t, {
+    ...route,
+    websocketHandler: {
+      ...route.websocketHandler,
+      init (args, ws) {
+        opened ??= { ws, socket: args.request.raw.socket }
+        return route.websocketHandler.init?.(args, ws)
+      }
+    }
+  }, options)
+  const client = await connectManually(t, server.app, headers)
+  return { ...server, client, ...opened }
 }
 
 export async function connectManually (

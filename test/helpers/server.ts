@@ -50,6 +50,8 @@ export interface ServerOptions {
   websock?: WebsockOptions
   fastify?: FastifyServerOptions
   level?: string
+  /** For a server that replaces another. The default is a free port. */
+  port?: number
 }
 
 /** Starts a server with the plugin on a free port of 127.0.0.1. It is closed when the test ends. */
@@ -61,7 +63,7 @@ export async function startServer (
   const { app, logs } = buildApp(t, options)
   await app.register(websock, options.websock ?? {})
   await routes(app)
-  return { logs, ...await listen(app) }
+  return { logs, ...await listen(app, options.port) }
 }
 
 /** A handler whose state may be anything. */
@@ -82,7 +84,7 @@ type Callback = (message: any, state: any, ws: any) => unknown
 
 /** A route whose messages and schemas have no types at compile time. */
 export interface UntypedRoute {
-  readonly schema: { readonly websocket: object }
+  readonly schema?: { readonly websocket: object }
   readonly validatorCompiler?: unknown
   readonly websocketOptions?: WebsocketOptions
   readonly websocketHandler: {
@@ -107,6 +109,20 @@ export function startUntyped (
   return startServer(t, (app) => addUntyped(app, { '/': route }), options)
 }
 
+/** Like `startUntyped`, in an app that has set these compilers. */
+export function startWithCompilers (
+  t: Teardown,
+  { validator, serializer }: { validator: unknown, serializer?: unknown },
+  route: UntypedRoute,
+  options: ServerOptions = {}
+): Promise<TestServer> {
+  return startServer(t, (app) => {
+    app.setValidatorCompiler(validator as never)
+    if (serializer !== undefined) app.setSerializerCompiler(serializer as never)
+    addUntyped(app, { '/': route })
+  }, options)
+}
+
 /** Builds a Fastify instance with captured logs, without the plugin. */
 export function buildApp (t: Teardown, options: ServerOptions = {}): { app: App, logs: LogLine[] } {
   const logs: LogLine[] = []
@@ -124,8 +140,8 @@ export function buildApp (t: Teardown, options: ServerOptions = {}): { app: App,
   return { app, logs }
 }
 
-export async function listen (app: App): Promise<Omit<TestServer, 'logs'>> {
-  await app.listen({ port: 0, host: '127.0.0.1' })
+export async function listen (app: App, fixedPort = 0): Promise<Omit<TestServer, 'logs'>> {
+  await app.listen({ port: fixedPort, host: '127.0.0.1' })
   const { port } = app.server.address() as AddressInfo
   return {
     app,

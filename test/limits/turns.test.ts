@@ -5,9 +5,9 @@ import t, { type Test } from 'tap'
 import { createProcedure, type WebsockOptions } from '../../src/index.ts'
 import { captureBuiltin } from '../helpers/builtins.ts'
 import { compressed } from '../helpers/compressed.ts'
-import { connectManually } from '../helpers/manual-link.ts'
+import { connectManually, DEFLATE_OFFER, startManualRoute } from '../helpers/manual-link.ts'
 import { closeFrame, frame, openRaw, text, wire, wireUntilClose } from '../helpers/raw.ts'
-import { startUntyped, type LogLine, type UntypedRoute } from '../helpers/server.ts'
+import type { LogLine, UntypedRoute } from '../helpers/server.ts'
 import { gate, until } from '../helpers/until.ts'
 
 const COUNT = 40
@@ -51,12 +51,11 @@ type Handler = UntypedRoute['websocketHandler']
 
 async function start (t: Test, build: (work: Work) => Handler, options: WebsockOptions = {}) {
   const work = new Work(t)
-  const server = await startUntyped(t, {
+  const server = await startManualRoute(t, {
     schema: { websocket: { receive: { type: 'number' }, send: {} } },
     websocketHandler: build(work)
-  }, { websock: options, level: 'info' })
-  const offer = { 'Sec-WebSocket-Extensions': 'permessage-deflate' }
-  return { ...server, work, client: await connectManually(t, server.app, offer) }
+  }, { websock: options, level: 'info' }, DEFLATE_OFFER)
+  return { ...server, work }
 }
 
 const ECHOES: Record<string, (work: Work) => Handler> = {

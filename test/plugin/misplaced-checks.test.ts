@@ -4,7 +4,7 @@ import type { FastifyReply } from 'fastify'
 import t, { type Test } from 'tap'
 import websock, { createProcedure } from '../../src/index.ts'
 import { ask, refused } from '../helpers/client.ts'
-import { buildApp, echo, listen, startServer, type App } from '../helpers/server.ts'
+import { buildApp, echo, listen, startServer, startUntyped, type App } from '../helpers/server.ts'
 
 const check = async (): Promise<void> => {}
 const other = async (): Promise<void> => {}
@@ -17,7 +17,6 @@ const MISPLACED = { code: 'FST_WEBSOCK_MISPLACED_OPTION' }
 
 const beside = (options: object): object => ({ ...options, websocketHandler: echo })
 const inside = (members: object): object => ({ websocketHandler: { ...echo, ...members } })
-const start = (t: Test, route: object) => startServer(t, (app) => app.get('/', route as never))
 
 type Mistake = [name: string, route: object, place: string, remedy: string]
 
@@ -45,7 +44,7 @@ const MISTAKES: Mistake[] = [
 for (const [name, route, place, remedy] of MISTAKES) {
   void t.test(`\`${name}\` ${place} fails the startup with the remedy`, async (t) => {
     const message = `Route GET:/: \`${name}\` has no effect ${place}. ${remedy}`
-    await t.rejects(start(t, route), { ...MISPLACED, message })
+    await t.rejects(startUntyped(t, route as never), { ...MISPLACED, message })
   })
 }
 
@@ -57,7 +56,8 @@ for (const [name, route] of Object.entries({
   '`checkOrigin` beside `websocket`': { websocket: true, checkOrigin: origins, handler: check },
   '`verifyClient` beside `wsHandler`': { wsHandler: check, verifyClient: check, handler: check }
 })) {
-  void t.test(`${name} fails the startup`, (t) => t.rejects(start(t, route), MISPLACED))
+  void t.test(`${name} fails the startup`, (t) =>
+    t.rejects(startUntyped(t, route as never), MISPLACED))
 }
 
 for (const order of ['before', 'after']) {
@@ -119,7 +119,7 @@ void t.test('a handler class with helpers that are named like hooks starts', asy
       return ws.push({ opcode: 'text', data: this.preHandler(this.onRequest(data)) })
     }
   }
-  const { url, logs } = await start(t, { websocketHandler: new Handler() })
+  const { url, logs } = await startUntyped(t, { websocketHandler: new Handler() as never })
   t.equal(await ask(t, url('/'), 'hi'), 'HI!')
   t.strictSame(logs.map(({ msg }) => msg.split(' ')[1]), ['`onRequest`', '`preHandler`'])
 })
@@ -131,7 +131,7 @@ for (const [name, route] of Object.entries({
   compress: beside({ compress: { threshold: 10 } })
 })) {
   void t.test(`a \`${name}\` that may have another purpose logs a warning`, async (t) => {
-    const { logs } = await start(t, route)
+    const { logs } = await startUntyped(t, route as never)
     t.equal(logs.length, 1)
     t.match(logs[0], { level: 40, msg: `GET:/: \`${name}\` has no effect` })
   })
@@ -139,7 +139,8 @@ for (const [name, route] of Object.entries({
 
 void t.test('a check that is in both places is no mistake', async (t) => {
   const both = { guard: check, preHandler: check, websocketOptions: { checkOrigin: origins } }
-  const { logs } = await start(t, { ...both, ...inside({ ...both, checkOrigin: origins }) })
+  const route = { ...both, ...inside({ ...both, checkOrigin: origins }) }
+  const { logs } = await startUntyped(t, route as never)
   t.strictSame(logs, [])
 })
 

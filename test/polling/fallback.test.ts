@@ -1,5 +1,4 @@
 import { once } from 'node:events'
-import type { AddressInfo } from 'node:net'
 import t, { type Test } from 'tap'
 import { WebSocket } from 'ws'
 import type { UrlFunction } from '../../src/client/types.ts'
@@ -7,7 +6,7 @@ import { withPolling, type WebSocketWithPolling } from '../../src/client/polling
 import websock from '../../src/index.ts'
 import { dial, startPolling, type Recorded } from '../helpers/polling/server.ts'
 import { SkippingClock } from '../helpers/pubsub/kept-nodes.ts'
-import { buildApp, echo, listen, startRoute, type App, type TestServer } from '../helpers/server.ts'
+import { buildApp, echo, listen, startRoute, type TestServer } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 import { Proxy } from './proxy.ts'
 
@@ -73,15 +72,7 @@ void t.test('returns to WebSockets with the next connection', async (t) => {
 })
 
 void t.test('stays on WebSockets through a drain, an outage and a restart', async (t) => {
-  const start = async (port: number): Promise<App> => {
-    const { app } = buildApp(t)
-    await app.register(websock, { longPolling: true })
-    app.get('/', { websocketHandler: echo })
-    await app.listen({ port, host: '127.0.0.1' })
-    return app
-  }
-  const first = await start(0)
-  const { port } = first.server.address() as AddressInfo
+  const { app: first, port } = await startRoute(t, echo, {}, { websock: { longPolling: true } })
   // Attempts are made by hand, each after its predecessor's probe, so that no timing matters.
   const Socket = withPolling(WebSocket)
   const fetches = t.capture(globalThis, 'fetch', fetch)
@@ -98,7 +89,7 @@ void t.test('stays on WebSockets through a drain, an outage and a restart', asyn
   t.strictSame(first.websock.stats().polling?.responses, { 503: 5 })
   await first.close()
   for (let count = 0; count < 5; count++) await attempt()
-  await start(port)
+  await startRoute(t, echo, {}, { websock: { longPolling: true }, port })
   t.equal((await attempt()).readyState, WebSocket.OPEN)
 })
 

@@ -2,14 +2,13 @@ import { Gauge, Registry } from 'prom-client'
 import t from 'tap'
 import { websockMetrics } from '../../src/metrics/index.ts'
 import { connect } from '../helpers/client.ts'
+import { startWithMetrics } from '../helpers/metrics.ts'
 import { dial, post } from '../helpers/polling/server.ts'
 import { echo, startServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 
 void t.test('the log, the stats and the metrics show the transport', async (t) => {
-  const registry = new Registry()
-  const { app, url, http, logs } = await startServer(t, async (app) => {
-    await app.register(websockMetrics, { registry })
+  const { app, url, http, logs, registry } = await startWithMetrics(t, (app) => {
     app.get('/', { websocketOptions: { longPolling: true }, websocketHandler: echo })
     app.get('/other', { websocketHandler: echo })
   }, { level: 'debug' })

@@ -1,5 +1,7 @@
 import { once } from 'node:events'
+import type { Test } from 'tap'
 import { createProcedure, topic, typed } from '../../src/index.ts'
+import { serve } from '../helpers/client/react.ts'
 
 const procedure = createProcedure()
 export const HISTORY = topic<{ Message: { text: string } }>('history', {
@@ -55,4 +57,10 @@ export function describe (state: { status: string, value: unknown, error: unknow
   const { statusCode, code, message } = Object(state.error)
   const value = Array.isArray(state.value) ? state.value.join('+') : state.value
   return [state.status, value, statusCode ?? code ?? message].filter(Boolean).join(' ')
+}
+
+/** Serves those procedures, and connects a client. */
+export async function serveProcedures (t: Test) {
+  const { procedures, ...recorded } = buildProcedures()
+  return { ...recorded, ...await serve(t, procedures) }
 }

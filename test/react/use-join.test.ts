@@ -1,18 +1,13 @@
-import t, { type Test } from 'tap'
-import { loadReact, renderHook, serve } from '../helpers/client/react.ts'
+import t from 'tap'
+import { loadReact, renderHook } from '../helpers/client/react.ts'
 import { until } from '../helpers/until.ts'
-import { append, buildProcedures, describe, HISTORY } from './procedures.ts'
-
-async function start (t: Test) {
-  const { procedures, ...recorded } = buildProcedures()
-  return { ...recorded, ...await serve(t, procedures) }
-}
+import { append, describe, HISTORY, serveProcedures } from './procedures.ts'
 
 const react = loadReact()
 const { useJoin, useStatus } = react.hooks
 
 void t.test('joins once in StrictMode, applies each message once, and leaves', async (t) => {
-  const { api, app, events } = await start(t)
+  const { api, app, events } = await serveProcedures(t)
   let calls = 0
   const hook = renderHook(t, react, () => useJoin(api.room, { id: 'a' }, {
     onMessage: (all, item) => [...all, `${item} ${++calls}`]
@@ -27,7 +22,7 @@ void t.test('joins once in StrictMode, applies each message once, and leaves', a
 })
 
 void t.test('joins once in StrictMode, although another effect sends a call', async (t) => {
-  const { api, events } = await start(t)
+  const { api, events } = await serveProcedures(t)
   const replies: Array<Promise<void>> = []
   const hook = renderHook(t, react, () => {
     const room = useJoin(api.room, { id: 'a' }, { onMessage: append })
@@ -40,7 +35,7 @@ void t.test('joins once in StrictMode, although another effect sends a call', as
 })
 
 void t.test('reports a reconnect, a revocation and a clean end', async (t) => {
-  const { api, app, network, control } = await start(t)
+  const { api, app, network, control } = await serveProcedures(t)
   const useRoom = () => useJoin(api.room, { id: 'a' }, { onMessage: append })
   const hook = renderHook(t, react, useRoom, {})
   const reaches = (line: string) => hook.until((state) => describe(state) === line)
@@ -66,7 +61,7 @@ void t.test('reports a reconnect, a revocation and a clean end', async (t) => {
 })
 
 void t.test('shows the error of a failed attempt while it keeps trying', async (t) => {
-  const { api, control } = await start(t)
+  const { api, control } = await serveProcedures(t)
   control.failures = Infinity
   const useRoom = () => useJoin(api.room, { id: 'a' }, { onMessage: append })
   const hook = renderHook(t, react, useRoom, {})
@@ -77,7 +72,7 @@ void t.test('shows the error of a failed attempt while it keeps trying', async (
 })
 
 void t.test('never renders the value of another input, and is idle while disabled', async (t) => {
-  const { api, events } = await start(t)
+  const { api, events } = await serveProcedures(t)
   const hook = renderHook(t, react, (id: string) => {
     return useJoin(api.room, { id }, { enabled: id !== '', onMessage: append })
   }, '')
@@ -97,7 +92,7 @@ void t.test('never renders the value of another input, and is idle while disable
 })
 
 void t.test('never renders the value of another client', async (t) => {
-  const { api, openClient } = await start(t)
+  const { api, openClient } = await serveProcedures(t)
   const other = await openClient()
   const hook = renderHook(t, react, (room: typeof api.room) => {
     return useJoin(room, { id: 'a' }, { onMessage: append })
@@ -111,7 +106,7 @@ void t.test('never renders the value of another client', async (t) => {
 })
 
 void t.test('stays joined for an equal input, and uses the latest onMessage', async (t) => {
-  const { api, app, events } = await start(t)
+  const { api, app, events } = await serveProcedures(t)
   const hook = renderHook(t, react, (prefix: string) => {
     const input = prefix === 'old' ? { id: 'a', at: new Date(0) } : { at: new Date(0), id: 'a' }
     return useJoin(api.room, input, { onMessage: (all, item) => [...all, `${prefix} ${item}`] })
@@ -126,7 +121,7 @@ void t.test('stays joined for an equal input, and uses the latest onMessage', as
 })
 
 void t.test('keeps its value when the missed messages are replayed', async (t) => {
-  const { api, app, network } = await start(t)
+  const { api, app, network } = await serveProcedures(t)
   const hook = renderHook(t, react, () => ({
     plain: useJoin(api.history, undefined, { onMessage: (all, { text }) => [...all, text] }),
     custom: useJoin(api.history, undefined, {
@@ -147,7 +142,7 @@ void t.test('keeps its value when the missed messages are replayed', async (t) =
 })
 
 void t.test('fails and leaves when onMessage or onJoin throws', async (t) => {
-  const { api, app, events } = await start(t)
+  const { api, app, events } = await serveProcedures(t)
   const fail = (): string[] => { throw new Error('a bug') }
   const hook = renderHook(t, react, () => [
     useJoin(api.room, { id: 'a' }, { onMessage: fail }),
@@ -161,7 +156,7 @@ void t.test('fails and leaves when onMessage or onJoin throws', async (t) => {
 })
 
 void t.test('fails for an input that cannot be sent, and recovers with the next', async (t) => {
-  const { api } = await start(t)
+  const { api } = await serveProcedures(t)
   const hook = renderHook(t, react, (at: Date) => {
     return useJoin(api.room, { id: 'a', at }, { onMessage: append })
   }, new Date(NaN))
@@ -172,7 +167,7 @@ void t.test('fails for an input that cannot be sent, and recovers with the next'
 })
 
 void t.test('follows the status of the client, and fails when that is closed', async (t) => {
-  const { api, client, network } = await start(t)
+  const { api, client, network } = await serveProcedures(t)
   const hook = renderHook(t, react, () => ({
     connection: useStatus(client),
     room: useJoin(api.room, { id: 'a' }, { onMessage: append })

@@ -1,18 +1,13 @@
-import t, { type Test } from 'tap'
-import { loadReact, renderHook, serve } from '../helpers/client/react.ts'
+import t from 'tap'
+import { loadReact, renderHook } from '../helpers/client/react.ts'
 import { until } from '../helpers/until.ts'
-import { buildProcedures, describe } from './procedures.ts'
-
-async function start (t: Test) {
-  const { procedures, events } = buildProcedures()
-  return { events, ...await serve(t, procedures) }
-}
+import { describe, serveProcedures } from './procedures.ts'
 
 const react = loadReact()
 const { useStream } = react.hooks
 
 void t.test('reads a stream once in StrictMode, and again at restart', async (t) => {
-  const { api, events } = await start(t)
+  const { api, events } = await serveProcedures(t)
   const hook = renderHook(t, react, () => useStream(api.words, { words: ['a', 'b'] }), {})
   const first = await hook.until(({ status }) => status === 'ended')
   first.restart()
@@ -25,7 +20,7 @@ void t.test('reads a stream once in StrictMode, and again at restart', async (t)
 })
 
 void t.test('cancels on the server for a new input, when disabled or unmounted', async (t) => {
-  const { api, events } = await start(t)
+  const { api, events } = await serveProcedures(t)
   const hook = renderHook(t, react, (word: string) => {
     return useStream(api.words, { words: [word], hang: true }, {
       enabled: word !== '',
@@ -50,7 +45,7 @@ void t.test('cancels on the server for a new input, when disabled or unmounted',
 })
 
 void t.test('fails with its value when the connection is lost, and never reruns', async (t) => {
-  const { api, events, network } = await start(t)
+  const { api, events, network } = await serveProcedures(t)
   const hook = renderHook(t, react, () => useStream(api.words, { words: ['a'], hang: true }), {})
   await hook.until(({ value }) => value.length === 1)
   network.cut()
@@ -60,7 +55,7 @@ void t.test('fails with its value when the connection is lost, and never reruns'
 })
 
 void t.test('fails and cancels when onMessage throws', async (t) => {
-  const { api, events } = await start(t)
+  const { api, events } = await serveProcedures(t)
   const hook = renderHook(t, react, () => useStream(api.words, { words: ['a'], hang: true }, {
     initial: '',
     onMessage: (): string => { throw new Error('a bug') }
@@ -70,7 +65,7 @@ void t.test('fails and cancels when onMessage throws', async (t) => {
 })
 
 void t.test('returns undefined if onMessage does, instead of the initial value', async (t) => {
-  const { api } = await start(t)
+  const { api } = await serveProcedures(t)
   const hook = renderHook(t, react, () => useStream(api.words, { words: ['a'] }, {
     initial: 'waiting' as string | undefined,
     onMessage: () => undefined
@@ -79,7 +74,7 @@ void t.test('returns undefined if onMessage does, instead of the initial value',
 })
 
 void t.test('keeps the identity of an initial value that is written inline', async (t) => {
-  const { api } = await start(t)
+  const { api } = await serveProcedures(t)
   const hook = renderHook(t, react, (_count: number) => useStream(api.words, { words: [] }, {
     initial: { text: '' },
     onMessage: (_value, text) => ({ text })
@@ -90,7 +85,7 @@ void t.test('keeps the identity of an initial value that is written inline', asy
 })
 
 void t.test('starts over when the content of a Map, Set, bigint or bytes changes', async (t) => {
-  const { api } = await start(t)
+  const { api } = await serveProcedures(t)
   const inputs = [
     new Map([[1, 1]]), new Map([[1, 2]]), new Set([1]), new Set([2]), 1n, 2n,
     Uint8Array.of(1).buffer, Uint8Array.of(2).buffer

@@ -10,7 +10,7 @@ import { connect } from '../helpers/client.ts'
 import { COMPILERS, outcomeOf, serve, type Compiler } from '../helpers/procedures/libraries.ts'
 import { procedure } from '../helpers/procedures/server.ts'
 import {
-  addUntyped, startServer, type ServerOptions, type Teardown, type TestServer, type UntypedRoute
+  addUntyped, startServer, startWithCompilers, type Teardown, type TestServer
 } from '../helpers/server.ts'
 import { turns, until } from '../helpers/until.ts'
 
@@ -44,18 +44,11 @@ const ANSWERING = {
   handleInvalid: (_problem: unknown, _state: unknown, ws: any) => ws.push('rejected')
 }
 
-function start (
-  t: Teardown, compiler: Compiler, route: UntypedRoute, options?: ServerOptions
-): Promise<TestServer> {
-  return startServer(t, (app) => {
-    app.setValidatorCompiler(compiler as never)
-    app.setSerializerCompiler(serializerCompiler)
-    addUntyped(app, { '/': route })
-  }, options)
-}
+const ZOD = { validator: COMPILERS.zod, serializer: serializerCompiler }
 
 function startReceiving (t: Teardown, compiler: Compiler, receive: object): Promise<TestServer> {
-  return start(t, compiler, { schema: { websocket: { receive } }, websocketHandler: ANSWERING })
+  const route = { schema: { websocket: { receive } }, websocketHandler: ANSWERING }
+  return startWithCompilers(t, { ...ZOD, validator: compiler }, route)
 }
 
 /** The schemas that the log calls async, once a rejection has had the time to be reported. */
@@ -82,7 +75,7 @@ void t.test('an async valibot schema fails the startup', async (t) => {
 })
 
 void t.test('an async `answer` rejects the answer', async (t) => {
-  const server = await start(t, COMPILERS.zod, {
+  const server = await startWithCompilers(t, ZOD, {
     schema: { websocket: { receive: typed(), send: typed(), answer: Rejecting } },
     websocketHandler: {
       init (_args, ws) { ws.run(() => ws.ask({}).catch(() => ws.send('no answer'))) },
@@ -102,7 +95,7 @@ const ASYNC_SENDS = {
 
 for (const [name, send] of Object.entries(ASYNC_SENDS)) {
   void t.test(`an async ${name} in \`send\` fails the message`, async (t) => {
-    const server = await start(t, COMPILERS.zod, {
+    const server = await startWithCompilers(t, ZOD, {
       schema: { websocket: { send } },
       websocketHandler: { init: (_args, ws) => ws.push({ name: 'ann' }) }
     })
@@ -196,7 +189,7 @@ async function awaitParsed ({ parsed }: any, _state: unknown, ws: any): Promise<
 void t.test('a transform can start an async parse with a part of `send`', async (t) => {
   const User = z.codec(z.string(), z.boolean(), { decode: isFree, encode: String })
   const receive = z.string().transform((name) => ({ parsed: User.parseAsync(name) }))
-  const server = await start(t, COMPILERS.zod, {
+  const server = await startWithCompilers(t, ZOD, {
     schema: { websocket: { receive, send: z.union([z.string(), User]) } },
     websocketHandler: { handleIn: awaitParsed }
   })
@@ -215,7 +208,7 @@ void t.test('a transform may be a function without `apply`', async (t) => {
 void t.test('a procedure can share a union with `z.promise` with an async `receive`', async (t) => {
   const Value = z.union([z.boolean(), z.string().refine(async () => true), z.promise(z.number())])
   const get = createProcedure().query({ input: Value, handler: (input) => input })
-  const server = await start(t, COMPILERS.zod, {
+  const server = await startWithCompilers(t, ZOD, {
     schema: { websocket: { receive: Value } },
     websocketHandler: { ...ANSWERING, procedures: { get } }
   })

@@ -4,9 +4,7 @@ import { z } from 'zod'
 import { MemoryNetwork } from '../../src/engines/memory-engine.ts'
 import { typed } from '../../src/index.ts'
 import { connect, endAfter } from '../helpers/client.ts'
-import {
-  addUntyped, startServer, type ServerOptions, type Teardown, type TestServer, type UntypedRoute
-} from '../helpers/server.ts'
+import { startServer, startWithCompilers } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 
 const LOG_MESSAGE = 'the validator of a websocket schema threw'
@@ -16,16 +14,11 @@ const Throwing = z.object({ text: z.string() }).refine(({ text }) => {
   throw new Error(`broken by ${text}`)
 })
 
-function start (t: Teardown, route: UntypedRoute, options?: ServerOptions): Promise<TestServer> {
-  return startServer(t, (app) => {
-    app.setValidatorCompiler(validatorCompiler)
-    addUntyped(app, { '/': route })
-  }, options)
-}
+const COMPILERS = { validator: validatorCompiler }
 
 void t.test('logs why a schema with an async refinement rejects every message', async (t) => {
   const receive = z.object({ text: z.string().refine(async () => true) })
-  const server = await start(t, {
+  const server = await startWithCompilers(t, COMPILERS, {
     schema: { websocket: { receive } },
     websocketHandler: { handleIn () {} }
   })
@@ -36,7 +29,7 @@ void t.test('logs why a schema with an async refinement rejects every message', 
 })
 
 void t.test('logs each cause once, and only a few causes, but no ordinary mismatch', async (t) => {
-  const server = await start(t, {
+  const server = await startWithCompilers(t, COMPILERS, {
     schema: { websocket: { receive: Throwing } },
     websocketHandler: { handleIn () {}, handleInvalid: (_problem, _state, ws) => ws.push('no') }
   })
@@ -48,7 +41,7 @@ void t.test('logs each cause once, and only a few causes, but no ordinary mismat
 })
 
 void t.test('logs an exception inside the `answer` schema', async (t) => {
-  const server = await start(t, {
+  const server = await startWithCompilers(t, COMPILERS, {
     schema: { websocket: { receive: typed(), send: typed(), answer: Throwing } },
     websocketHandler: {
       init (_args, ws) { ws.run(() => ws.ask({}).catch(() => ws.send('no answer'))) },
@@ -62,7 +55,7 @@ void t.test('logs an exception inside the `answer` schema', async (t) => {
 })
 
 void t.test('logs an exception inside the `send` schema of a route with a codec', async (t) => {
-  const server = await start(t, {
+  const server = await startWithCompilers(t, COMPILERS, {
     websocketOptions: { codec: { opcode: 'text', encode: JSON.stringify, decode: JSON.parse } },
     schema: { websocket: { send: Throwing } },
     websocketHandler: { init: (_args, ws) => ws.push({ text: 'a' }) }
@@ -74,7 +67,7 @@ void t.test('logs an exception inside the `send` schema of a route with a codec'
 
 void t.test('logs an exception inside the `info` schema', async (t) => {
   const network = new MemoryNetwork()
-  const server = await start(t, {
+  const server = await startWithCompilers(t, COMPILERS, {
     schema: { websocket: { info: Throwing } },
     websocketHandler: {
       async init (_args, ws) {

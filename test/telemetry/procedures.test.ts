@@ -8,6 +8,7 @@ import {
 } from '../../src/index.ts'
 import { websockMetrics } from '../../src/metrics/index.ts'
 import { connect } from '../helpers/client.ts'
+import { startWithMetrics } from '../helpers/metrics.ts'
 import { echo, startServer } from '../helpers/server.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 
@@ -41,9 +42,7 @@ const PROCEDURES = {
 }
 
 async function start (t: Test, procedures: object = PROCEDURES, websocketOptions = {}) {
-  const registry = new Registry()
-  const { app, url } = await startServer(t, async (app) => {
-    await app.register(websockMetrics, { registry })
+  const { app, url, registry } = await startWithMetrics(t, (app) => {
     const websocketHandler = { procedures, guard () {} }
     app.get('/api', { websocketOptions, websocketHandler } as never)
     app.get('/plain', { websocketHandler: { handleIn () { throw new Error('boom') } } })

@@ -1,20 +1,16 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
-import { Registry } from 'prom-client'
 import t, { type Test } from 'tap'
 import type { RequestEndMessage, RequestStartMessage } from '../../src/index.ts'
-import { websockMetrics } from '../../src/metrics/index.ts'
 import { connect } from '../helpers/client.ts'
+import { startWithMetrics } from '../helpers/metrics.ts'
 import { Peer } from '../helpers/procedures/server.ts'
 import { storeRoute } from '../helpers/procedures/store-route.ts'
-import { startServer } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
 
 const NONE_ENDED = { left: 0, revoked: 0, closed: 0, completed: 0 }
 
 async function start (t: Test) {
-  const registry = new Registry()
-  const { app, url } = await startServer(t, async (app) => {
-    await app.register(websockMetrics, { registry })
+  const { app, url, registry } = await startWithMetrics(t, (app) => {
     app.get('/store', storeRoute)
     app.get('/plain', { websocketHandler: {} })
   }, { level: 'silent' })

@@ -5,7 +5,7 @@ import t, { type Test } from 'tap'
 import { createProcedure, type WebsockOptions } from '../../src/index.ts'
 import { captureBuiltin } from '../helpers/builtins.ts'
 import { compressed } from '../helpers/compressed.ts'
-import { connectManually } from '../helpers/manual-link.ts'
+import { DEFLATE_OFFER, startManualRoute } from '../helpers/manual-link.ts'
 import { MIB, retainedBy } from '../helpers/memory.ts'
 import { disableTurns } from '../helpers/one-turn.ts'
 import { closeFrame, openRaw, text, wire } from '../helpers/raw.ts'
@@ -26,17 +26,16 @@ const jsonLines = {
 const batch = (messages: unknown[]): Buffer =>
   compressed(messages.map((message) => JSON.stringify(message)).join('\n'))
 
-async function start (
+function start (
   t: Test, websocketHandler: UntypedRoute['websocketHandler'], options: WebsockOptions = {}
 ) {
   const websocket = options.codec === undefined ? {} : { receive: {}, send: {} }
-  const server = await startUntyped(
+  return startManualRoute(
     t,
     { schema: { websocket }, websocketHandler },
-    { websock: { compress: true, terminateTimeoutMs: 60_000, ...options }, level: 'info' }
+    { websock: { compress: true, terminateTimeoutMs: 60_000, ...options }, level: 'info' },
+    DEFLATE_OFFER
   )
-  const offer = { 'Sec-WebSocket-Extensions': 'permessage-deflate' }
-  return { ...server, client: await connectManually(t, server.app, offer) }
 }
 
 async function closingEntry (logs: LogLine[]): Promise<LogLine> {

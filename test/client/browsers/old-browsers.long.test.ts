@@ -36,7 +36,7 @@ const OPTIONAL = [
   'RequestInit.keepalive in post.ts'
 ]
 
-const SAMPLE_PATH = join(import.meta.dirname, '../sample.ts')
+const SAMPLE_PATH = join(import.meta.dirname, 'sample.ts')
 const SAMPLE = `
   export const last = [1].map(Number).at(-1)
   export const { hasOwn } = Object

@@ -4,14 +4,13 @@ import { join } from 'node:path'
 import { createContext, runInContext } from 'node:vm'
 import { QueryClient, QueryObserver } from '@tanstack/react-query'
 import { transformSync } from 'esbuild'
-import Fastify from 'fastify'
 import t, { type Test } from 'tap'
 import { WebSocket } from 'ws'
 import type * as Library from '../../../src/client/index.ts'
-import websock, {
+import {
   createProcedure, defineWebsocketRoute, topic, typed, type ContractOf
 } from '../../../src/index.ts'
-import { listen } from '../../helpers/server.ts'
+import { startServer } from '../../helpers/server.ts'
 import { until } from '../../helpers/until.ts'
 
 // The page has built-ins of its own, so the server's stay complete.
@@ -35,11 +34,8 @@ const procedures = {
 const route = defineWebsocketRoute({ websocketHandler: { procedures } })
 
 async function start (t: Test) {
-  const app = Fastify()
-  t.teardown(() => app.close())
-  await app.register(websock)
-  app.get('/ws', route)
-  const client = connect<ContractOf<typeof route>>((await listen(app)).url('/ws'), {
+  const { app, url } = await startServer(t, (app) => app.get('/ws', route))
+  const client = connect<ContractOf<typeof route>>(url('/ws'), {
     onError: (error) => { t.fail(String(error)) }
   })
   t.teardown(() => client.close())

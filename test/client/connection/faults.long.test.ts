@@ -5,12 +5,12 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { WebSocket } from 'ws'
 import * as library from '../../../src/client/index.ts'
-import websock, { typed } from '../../../src/index.ts'
+import { typed } from '../../../src/index.ts'
 import { findFreePort } from '../../helpers/brokers.ts'
 import { openPage, skipWithout } from '../../helpers/browser.ts'
 import { serve, startScripted, type Message } from '../../helpers/client/connect.ts'
 import { startProxy } from '../../helpers/proxy.ts'
-import { buildApp, type Teardown } from '../../helpers/server.ts'
+import { startUntyped, type Teardown, type UntypedRoute } from '../../helpers/server.ts'
 import { startServerProcess } from '../../helpers/server-process.ts'
 import { until } from '../../helpers/until.ts'
 import { idleProxy } from './proxies.ts'
@@ -197,30 +197,25 @@ const cases: Record<string, (t: Test, run: Run) => Promise<void>> = {
     const received: Message[] = []
     let asked = (): void => {}
     const enough = new Promise<void>((resolve) => { asked = resolve })
-    const start = async (port: number): Promise<ReturnType<typeof buildApp>['app']> => {
-      const { app } = buildApp(t, { level: 'silent' })
-      await app.register(websock, { checkOrigin: false })
-      app.get('/', {
-        schema: { websocket: { receive: typed<Message>(), send: typed<Message>() } },
-        websocketHandler: {
-          handleIn (message, _state, ws) {
-            if (received.push(message) === 5) asked()
-            return ws.push({ ...message, event: 'answer' })
-          }
+    const route: UntypedRoute = {
+      schema: { websocket: { receive: typed(), send: typed() } },
+      websocketHandler: {
+        handleIn (message, _state, ws) {
+          if (received.push(message) === 5) asked()
+          return ws.push({ ...message, event: 'answer' })
         }
-      })
-      await app.listen({ host: '127.0.0.1', port })
-      return app
+      }
     }
     const port = await findFreePort()
-    const first = await start(port)
+    const options = { websock: { checkOrigin: false }, level: 'silent', port } as const
+    const { app: first } = await startUntyped(t, route, options)
     const outcome = run({ url: `ws://127.0.0.1:${port}/`, answers: 20 })
     await enough
     t.equal(await first.websock.drain(), 0)
     const headers = { connection: 'close' }
     t.equal((await fetch(`http://127.0.0.1:${port}/`, { headers })).status, 426)
     await first.close()
-    await start(port)
+    await startUntyped(t, route, options)
     const ended = await outcome
     t.match(ended, { answered: { length: 20 }, ends: [{ code: 1012 }] })
     checkOnce(t, ended, received)

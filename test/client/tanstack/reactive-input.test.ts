@@ -1,14 +1,13 @@
 // The advice on reactive input in example/recipes/vue-svelte-angular.md.
 import { QueryClient } from '@tanstack/react-query'
-import Fastify from 'fastify'
 import t, { type Test } from 'tap'
 import { computed, reactive, ref, watchEffect } from 'vue'
 import { WebSocket } from 'ws'
 import { connect, createApi, queryOf } from '../../../src/client/index.ts'
-import websock, {
+import {
   createProcedure, defineWebsocketRoute, typed, type ContractOf
 } from '../../../src/index.ts'
-import { listen } from '../../helpers/server.ts'
+import { startServer } from '../../helpers/server.ts'
 
 interface Filter {
   text: string
@@ -19,11 +18,8 @@ const echo = createProcedure().query({ input: typed<Filter>(), handler: (input) 
 const route = defineWebsocketRoute({ websocketHandler: { procedures: { echo } } })
 
 async function start (t: Test) {
-  const app = Fastify()
-  t.teardown(() => app.close())
-  await app.register(websock)
-  app.get('/ws', route)
-  const client = connect<ContractOf<typeof route>>((await listen(app)).url('/ws'), { WebSocket })
+  const { url } = await startServer(t, (app) => app.get('/ws', route))
+  const client = connect<ContractOf<typeof route>>(url('/ws'), { WebSocket })
   t.teardown(() => client.close())
   const cache = new QueryClient({ defaultOptions: { queries: { gcTime: Infinity } } })
   return { api: createApi(client), cache }

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import t, { type Test } from 'tap'
 import { createProcedure } from '../../../src/index.ts'
 import { test, type FrozenClock } from '../../helpers/frozen-clock.ts'
-import { connectManually } from '../../helpers/manual-link.ts'
+import { connectManually, startManualRoute } from '../../helpers/manual-link.ts'
 import { closeFrame, frame, text } from '../../helpers/raw.ts'
 import { askForReceipts } from '../../helpers/receipt-token.ts'
 import { startUntyped, type UntypedRoute } from '../../helpers/server.ts'
@@ -32,12 +32,11 @@ async function start (t: Test, handler: Handler, clock?: FrozenClock) {
   const track = (message: any): void => { tracked.push(message.callback) }
   subscribe('fastify-websock:callback:failed', track)
   t.teardown(() => unsubscribe('fastify-websock:callback:failed', track))
-  const { app, logs } = await startUntyped(
+  const { app, logs, client } = await startManualRoute(
     t,
     { schema: { websocket: { receive: {} } }, websocketHandler: handler },
     { websock: clock === undefined ? PATIENT : { terminateTimeoutMs: STALL_MS }, level: 'info' }
   )
-  const client = await connectManually(t, app)
   /** Waits for the close, and returns who was told what. */
   const outcome = async () => {
     const find = () => logs.find(({ msg }) => msg === 'websocket closed')

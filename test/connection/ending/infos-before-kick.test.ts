@@ -2,10 +2,9 @@
 import root, { type Test } from 'tap'
 import { MemoryNetwork } from '../../../src/testing/engines/index.ts'
 import { exactTest as test, type FrozenClock } from '../../helpers/frozen-clock.ts'
-import { connectManually } from '../../helpers/manual-link.ts'
+import { startManualRoute } from '../../helpers/manual-link.ts'
 import { addressOf, startTwo } from '../../helpers/pubsub/cluster.ts'
 import { wire } from '../../helpers/raw.ts'
-import { startUntyped } from '../../helpers/server.ts'
 import { gate, turns } from '../../helpers/until.ts'
 
 const KICKED = 'close 4001'
@@ -58,18 +57,14 @@ test('a kick keeps its code if its last info stops', async (t, clock) => {
  * `outcome` resolves with the frames of the client, followed by the callbacks that have run.
  */
 async function start (t: Test, clock: FrozenClock) {
-  let ws: any
   const calls: string[] = []
   const released = gate()
-  const { app } = await startUntyped(t, {
+  const { client, ws } = await startManualRoute(t, {
     schema: { websocket: { receive: {}, send: {} } },
     websocketHandler: {
-      init (_args, context) {
-        ws = context
-        ws.subscribe('room')
-      },
+      init (_args, ws) { ws.subscribe('room') },
       handleIn () {},
-      handleInfo (info: any) {
+      handleInfo (info: any, _state: unknown, ws: any) {
         if (typeof info === 'function') return info(ws)
         if (info !== 'slow') return ws.push(info)
         ws.send('loading')
@@ -78,7 +73,6 @@ async function start (t: Test, clock: FrozenClock) {
       terminate ({ type }) { calls.push(`terminate ${type}`) }
     }
   })
-  const client = await connectManually(t, app)
   async function outcome (): Promise<string[]> {
     await clock.runUntil(() => calls.some((call) => call.startsWith('terminate')))
     await turns()

@@ -4,9 +4,8 @@ import { once } from 'node:events'
 import type { Test } from 'tap'
 import { createProcedure } from '../../../src/index.ts'
 import { exactTest as test } from '../../helpers/frozen-clock.ts'
-import { connectManually, type ManualClient } from '../../helpers/manual-link.ts'
+import { startManualRoute, type ManualClient } from '../../helpers/manual-link.ts'
 import { text } from '../../helpers/raw.ts'
-import { startUntyped } from '../../helpers/server.ts'
 
 const NONE = { opening: 0, open: 0, closing: 0 }
 const CHANNELS = ['connection:close', 'reading:resumed', 'request:end']
@@ -47,7 +46,6 @@ for (const listener of ['task', 'join'] as const) {
 
 /** Connects a client that has a join. Either that or a task calls `ws.close` when it is aborted. */
 async function start (t: Test, listener: 'task' | 'join', terminate: () => unknown) {
-  let ws: any
   const closeOnAbort = (signal: AbortSignal): Promise<unknown> => {
     signal.addEventListener('abort', () => ws.close(1000))
     return once(signal, 'abort')
@@ -58,11 +56,10 @@ async function start (t: Test, listener: 'task' | 'join', terminate: () => unkno
       if (listener === 'join') void closeOnAbort(call.signal)
     }
   })
-  const { app } = await startUntyped(t, {
+  const { app, client, ws } = await startManualRoute(t, {
     schema: { websocket: { send: {} } },
-    websocketHandler: { init (_args, context) { ws = context }, procedures: { room }, terminate }
+    websocketHandler: { procedures: { room }, terminate }
   })
-  const client = await connectManually(t, app)
   await client.send(text('{"$call":"room","kind":"join","ref":1}'))
   if (listener === 'task') ws.run(closeOnAbort)
   return { client, ws, stats: () => app.websock.stats().routes['/']! }

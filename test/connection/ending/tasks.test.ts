@@ -3,9 +3,8 @@ import { once } from 'node:events'
 import t, { type Test } from 'tap'
 import type { WebsocketOptions } from '../../../src/index.ts'
 import { exactTest as test, type FrozenClock } from '../../helpers/frozen-clock.ts'
-import { connectManually, startManual } from '../../helpers/manual-link.ts'
+import { startManual } from '../../helpers/manual-link.ts'
 import { closeFrame, text, wire } from '../../helpers/raw.ts'
-import { startRoute } from '../../helpers/server.ts'
 import { PATIENT, Recorder } from '../../helpers/shutdown.ts'
 import { gate, turns, until } from '../../helpers/until.ts'
 
@@ -134,18 +133,13 @@ for (const [name, call] of Object.entries(METHODS)) {
 
 /** `outcome` resolves with the frames that the client has received, and the reason of the close. */
 async function start (t: Test, clock: FrozenClock, options: WebsocketOptions = {}) {
-  let ws: any
-  let reason: string | undefined
-  const { app } = await startRoute(t, {
-    init (_args, context) { ws = context },
-    handleIn: () => ws.stop(),
-    handleInfo: (code) => ws.stop('normal', code),
-    terminate ({ type }) { reason = type }
-  }, options)
-  const client = await connectManually(t, app)
+  const { client, ws, reasons } = await startManual(t, options, {
+    handleIn: (_message, _state, ws) => ws.stop(),
+    handleInfo: (code, _state, ws) => ws.stop('normal', code as never)
+  })
   async function outcome (): Promise<unknown[]> {
-    await clock.runUntil(() => reason !== undefined && wire(client).length > 0)
-    return [...wire(client), reason]
+    await clock.runUntil(() => reasons.length > 0 && wire(client).length > 0)
+    return [...wire(client), reasons[0]?.type]
   }
   return { ws, client, outcome }
 }

@@ -4,10 +4,10 @@ import type { Duplex } from 'node:stream'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import { createProcedure, topic, type WebsockOptions } from '../../../src/index.ts'
-import { connectManually } from '../../helpers/manual-link.ts'
+import { startManualRoute } from '../../helpers/manual-link.ts'
 import { disableTurns } from '../../helpers/one-turn.ts'
 import { closeFrame, text } from '../../helpers/raw.ts'
-import { startUntyped, type UntypedRoute } from '../../helpers/server.ts'
+import type { UntypedRoute } from '../../helpers/server.ts'
 import { PATIENT } from '../../helpers/shutdown.ts'
 import { gate, until } from '../../helpers/until.ts'
 
@@ -31,20 +31,13 @@ async function work (ms: number): Promise<void> {
   for (const end = performance.now() + ms; performance.now() < end;) await Promise.resolve()
 }
 
-async function start (
+function start (
   t: Test, handler: UntypedRoute['websocketHandler'] = {}, options: WebsockOptions = {}
 ) {
-  let server!: { ws: any, socket: Duplex }
-  const { app } = await startUntyped(t, {
+  return startManualRoute(t, {
     schema: { websocket: { receive: {}, send: {} } },
-    websocketHandler: {
-      init ({ request }, ws) { server = { ws, socket: request.raw.socket } },
-      handleIn () {},
-      ...handler
-    }
+    websocketHandler: { handleIn () {}, ...handler }
   }, { websock: { ...PATIENT, ...options } })
-  const client = await connectManually(t, app)
-  return { app, client, ...server }
 }
 
 /** A failed write closes the send queue at once, but the socket reports that only later. */
