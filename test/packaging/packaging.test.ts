@@ -83,11 +83,13 @@ void t.test('the package', { skip: skipOnWindows('Installing with symlinks') }, 
     await t.resolves(run(join(modules, '.bin/publint'), ['--strict', tarball]))
   })
 
-  await t.test('passes attw in every module resolution mode', { skip }, async (t) => {
-    const { stdout } = await run(join(modules, '.bin/attw'), [tarball, '--format', 'json'])
+  await t.test('passes attw in every mode that reads `exports`', { skip }, async (t) => {
+    const args = [tarball, '--profile', 'node16', '--format', 'json']
+    const { stdout } = await run(join(modules, '.bin/attw'), args)
     const { analysis, problems } = JSON.parse(stdout)
     t.equal(analysis.types.kind, 'included')
-    t.strictSame(Object.values(problems).flat(), [])
+    const all = Object.values<Array<{ resolutionKind?: string }>>(problems).flat()
+    t.strictSame(all.filter(({ resolutionKind }) => resolutionKind !== 'node10'), [])
   })
 
   await install(dir, tarball, Object.keys(manifest.dependencies))
