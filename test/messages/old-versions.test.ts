@@ -1,4 +1,5 @@
 // A version of a schema library that would fail in silence fails the startup instead.
+import { Type as Type0 } from '@sinclair/typebox'
 import t, { type Test } from 'tap'
 import { Type } from 'typebox'
 import { z } from 'zod'
@@ -15,7 +16,7 @@ function ofZod<Schema extends z.core.$ZodType> (major: number, minor: number, sc
   return schema
 }
 
-const oldString = { [Symbol.for('TypeBox.Kind')]: 'String', type: 'string' }
+const oldString = Type0.String()
 const earlyRecord = (options = {}) => Object.assign(
   Type.Record(Type.String(), Type.Integer(), options),
   { patternProperties: { '^.*$': Type.Integer() } }
