@@ -5,6 +5,7 @@ import { Type } from 'typebox'
 import { z } from 'zod'
 import * as mini from 'zod/mini'
 import { z as z3 } from 'zod/v3'
+import { endAfter } from '../helpers/client.ts'
 import { procedure, start } from '../helpers/procedures/server.ts'
 import { addUntyped, startServer, startUntyped } from '../helpers/server.ts'
 
@@ -44,6 +45,17 @@ for (const [library, [schema, message]] of Object.entries(OLD)) {
     }
   })
 }
+
+void t.test('an async format of an older copy of zod lets no message pass', async (t) => {
+  const name = ofZod(4, 6, z.stringFormat('free', async () => false))
+  // Like that of zod 4.6, this check takes the promise for `true`.
+  name._zod.check = ({ value }) => { name._zod.def.fn(value) }
+  const server = await startUntyped(t, {
+    schema: { websocket: { receive: z.object({ name }) } },
+    websocketHandler: { handleIn: (_message, _state, ws) => ws.stop() }
+  })
+  t.equal((await endAfter(t, server.url('/'), { name: 'Ann' })).code, 1008)
+})
 
 void t.test('an async input fails the startup for a part of an older copy of zod', async (t) => {
   const name = ofZod(4, 6, z.stringFormat('free', async () => false))

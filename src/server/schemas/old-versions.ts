@@ -11,8 +11,9 @@ const EARLY_ZOD_4 = 'it is from zod before 4.7, which can skip async checks: run
   '`npm install zod@latest`'
 const TYPEBOX_0 = 'it is from TypeBox 0.34 or earlier (`@sinclair/typebox`), whose records ' +
   'accept invalid values: run `npm install typebox`, and import from `typebox`'
-const EARLY_RECORD = 'it has a `Type.Record` of TypeBox before 1.4.13, which accepts any value ' +
-  'under a key with a line break: run `npm install typebox@latest`'
+const EARLY_RECORD = 'it has a `Type.Record` with the key pattern `^.*$`, as in TypeBox before ' +
+  '1.4.13, which accepts any value under a key with a line break: run ' +
+  '`npm install typebox@latest`, and give the key no such `pattern`'
 
 /** Throws for a schema of such a version. It runs none of the app's functions. */
 export function rejectOldVersion (schema: object): void {
@@ -28,7 +29,7 @@ export function rejectOldZodParts (schema: ZodSchema): void {
   if (search(schema, childrenOf, isEarlyZod4, QUICK) === true) throw new TypeError(EARLY_ZOD_4)
 }
 
-function isEarlyZod4 (schema: object): boolean {
+export function isEarlyZod4 (schema: object): boolean {
   return isZodSchema(schema) && schema._zod.version.major === 4 && schema._zod.version.minor < 7
 }
 
