@@ -25,7 +25,7 @@ type ShutdownStep = 'drainBegan' | 'begin' | 'drainTimedOut' | 'restart' | 'clos
  * The entry to this folder. It receives the causes of a close, and answers what the connection may
  * still do. The flags behind those answers stay inside.
  *
- * A connection creates it for the first cause, so an open connection has none.
+ * A connection creates it on first use, so one that has had no cause to close has none.
  */
 export class Closer implements Permissions {
   readonly interruptions: Interruptions
