@@ -28,6 +28,8 @@ export default [
     languageOptions: { globals: globals.browser }
   },
   {
+    // neostandard's default lacks import attributes.
+    languageOptions: { ecmaVersion: 'latest', parserOptions: { ecmaVersion: 'latest' } },
     rules: {
       'no-void': ['error', { allowAsStatement: true }],
       'max-len': ['error', { code: 100, ignoreUrls: true }]
