@@ -188,7 +188,9 @@ function buildEntry (values: readonly string[]): string {
   return `'use strict'
 
 // Node finds the names for \`import { … }\` only if each is assigned separately.
-const lib = require('./index.js')
+const lib = { ...require('./index.js') }
+// A plain object, like Fastify's own. The bundler's namespace has getters and no prototype.
+lib.errorCodes = { ...lib.errorCodes }
 
 module.exports = lib.websock
 module.exports.default = lib.websock

@@ -76,3 +76,9 @@ void t.test('no files require each other in a cycle, which would hide exports', 
   `)
   t.strictSame(cycles, [])
 })
+
+void t.test('errorCodes is a plain object, as in Fastify', async (t) => {
+  const program = `import { errorCodes } from 'fastify-websock'
+    console.log(errorCodes.hasOwnProperty('FST_WEBSOCK_NO_ANSWER'))`
+  t.equal(await run(program), true)
+})

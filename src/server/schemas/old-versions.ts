@@ -10,10 +10,11 @@ const ZOD_3 = 'it is from zod 3 or `zod/v3`, whose validation has no limits: run
 const EARLY_ZOD_4 = 'it is from zod before 4.7, which can skip async checks: run ' +
   '`npm install zod@latest`'
 const TYPEBOX_0 = 'it is from TypeBox 0.34 or earlier (`@sinclair/typebox`), whose records ' +
-  'accept invalid values: run `npm install typebox`, and import from `typebox`'
+  'accept invalid values: run `npm install typebox@latest`, import from `typebox`, and update ' +
+  '`@fastify/type-provider-typebox` if the app uses it'
 const EARLY_RECORD = 'it has a `Type.Record` with the key pattern `^.*$`, as in TypeBox before ' +
   '1.4.13, which accepts any value under a key with a line break: run ' +
-  '`npm install typebox@latest`, and give the key no such `pattern`'
+  '`npm install typebox@latest`, or give the record `additionalProperties: false`'
 
 /** Throws for a schema of such a version. It runs none of the app's functions. */
 export function rejectOldVersion (schema: object): void {
