@@ -8,6 +8,13 @@ const PATTERN = `CallExpression[callee.property.name=${PARTIAL_MATCH}] > :nth-ch
 const EMPTY = ':matches(ArrayExpression[elements.length=0], ObjectExpression[properties.length=0])'
 const TEST_OPTIONS =
   'CallExpression[callee.property.name="test"][arguments.length=3] > .arguments:nth-child(2)'
+const TAP_MISTAKES = [{
+  selector: `${PATTERN}${EMPTY}, ${PATTERN} ${EMPTY}:not(.arguments)`,
+  message: 'As a pattern, [] or {} matches any contents. Compare it with t.strictSame.'
+}, {
+  selector: `${TEST_OPTIONS}:not(ObjectExpression)`,
+  message: 'With --grep, tap writes `skip` into the options. Pass a copy: { ...options }.'
+}]
 
 export default [
   globalIgnores([
@@ -52,13 +59,14 @@ export default [
   },
   {
     files: ['test/**/*.{ts,tsx,js}', 'example/**/*.test.ts'],
+    rules: { 'no-restricted-syntax': ['error', ...TAP_MISTAKES] }
+  },
+  {
+    files: ['test/**/*.test.{ts,tsx}'],
     rules: {
-      'no-restricted-syntax': ['error', {
-        selector: `${PATTERN}${EMPTY}, ${PATTERN} ${EMPTY}:not(.arguments)`,
-        message: 'As a pattern, [] or {} matches any contents. Compare it with t.strictSame.'
-      }, {
-        selector: `${TEST_OPTIONS}:not(ObjectExpression)`,
-        message: 'With --grep, tap writes `skip` into the options. Pass a copy: { ...options }.'
+      'no-restricted-syntax': ['error', ...TAP_MISTAKES, {
+        selector: 'AwaitExpression:not(:function AwaitExpression)',
+        message: 'tap can end during a top-level await, and then skips the later tests in silence.'
       }]
     }
   },

@@ -6,9 +6,10 @@ import { childrenOf, isZodSchema, type ZodSchema } from './zod/zod.ts'
 // The versions of schema libraries that would run without limits, or accept invalid messages.
 
 const ZOD_3 = 'it is from zod 3 or `zod/v3`, whose validation has no limits: run ' +
-  '`npm install zod@latest`, and import from `zod`'
+  '`npm install zod@latest`, with `fastify-type-provider-zod@latest` if the app uses it, and ' +
+  'import from `zod`'
 const EARLY_ZOD_4 = 'it is from zod before 4.7, which can skip async checks: run ' +
-  '`npm install zod@latest`'
+  '`npm install zod@latest`. `npm ls zod` shows whether another package has an older copy'
 const TYPEBOX_0 = 'it is from TypeBox 0.34 or earlier (`@sinclair/typebox`), whose records ' +
   'accept invalid values: run `npm install typebox@latest`, import from `typebox`, and update ' +
   '`@fastify/type-provider-typebox` if the app uses it'

@@ -7,5 +7,6 @@ import { pathToFileURL } from 'node:url'
 const FOLDER = join(import.meta.dirname, '../../../example/kanban/test')
 
 for (const name of readdirSync(FOLDER).filter((name) => name.endsWith('.test.ts'))) {
+  // eslint-disable-next-line no-restricted-syntax -- tap ends early only after a root teardown
   await import(pathToFileURL(join(FOLDER, name)).href)
 }
