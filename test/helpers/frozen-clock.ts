@@ -21,6 +21,7 @@ class Timer {
     this.dueAt = dueAt
     this.intervalMs = intervalMs
   }
+
   ref (): this { return this }
   unref (): this { return this }
 }
