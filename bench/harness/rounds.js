@@ -37,9 +37,10 @@ async function measureInTurn ({ rows, rounds, open, measure, isSideBySide = fals
   const addSlice = async (row) => {
     const slice = await attempt(row, measure)
     if (slice !== undefined) slices.get(row).push(slice)
+    return slice
   }
   for (let round = 0; round < rounds; round++) {
-    if (isSideBySide) await Promise.all(present.map(addSlice))
+    if (isSideBySide) excludeNeighbors(await Promise.all(present.map(addSlice)))
     else for (const row of [...present]) await addSlice(row)
   }
   const samplesOf = (row) => isSideBySide ? [pool(slices.get(row))] : slices.get(row)
@@ -74,6 +75,15 @@ async function measureLaunches (launches, measure) {
     }),
     leftOut: [...leftOut.values()],
     othersCpu: median(measured.map(({ othersCpu }) => othersCpu))
+  }
+}
+
+/** Each slice of a round side by side has counted the other rows' servers as other processes. */
+function excludeNeighbors (round) {
+  const slices = round.filter((slice) => slice?.othersCpu !== undefined)
+  const allServersCpu = slices.reduce((sum, { serverCpu }) => sum + serverCpu, 0)
+  for (const slice of slices) {
+    slice.othersCpu = Math.max(0, slice.othersCpu - (allServersCpu - slice.serverCpu))
   }
 }
 

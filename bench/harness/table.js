@@ -70,8 +70,7 @@ function measureRows ({
         ...result,
         value: isCpu ? cpuPerOperation(before[0], settled, result) : result.value,
         serverCpu,
-        // Side by side, the other rows would count as other processes.
-        othersCpu: isSideBySide ? 0 : busy && Math.max(0, busy - serverCpu - result.loadCpu)
+        othersCpu: busy && Math.max(0, busy - serverCpu - result.loadCpu)
       }
     }
     const warmUp = async (row) => {
