@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { Redis as Ioredis } from 'ioredis'
 import { createClient, createSentinel } from 'redis'
 import t from 'tap'
@@ -12,6 +13,7 @@ import {
 import { connectAdmin, countListeners, REDIS_CLIENTS } from '../../helpers/brokers/redis-clients.ts'
 import { skipWithout } from '../../helpers/browser.ts'
 import { startProxy } from '../../helpers/proxy.ts'
+import { startHeldWire } from './held-wire.ts'
 
 const skip = skipWithout('redis-server')
 // Each test has its own broker, and mostly waits.
@@ -126,6 +128,36 @@ void t.test('stringNumbers of ioredis does not cut a replay short', { skip }, as
   for (let i = 0; i < 5; i++) await log.append('k:a', Buffer.alloc(600_000), keep)
   t.equal((await log.read('k:a', undefined, 10)).entries.length, 5)
 })
+
+const IMPATIENT_CLIENTS = {
+  redis: (port: number) =>
+    createClient({ socket: { host: '127.0.0.1', port, socketTimeout: 200 } }),
+  ioredis: (port: number) =>
+    new Ioredis(port, '127.0.0.1', { lazyConnect: true, socketTimeout: 200 })
+}
+for (const [name, create] of Object.entries(IMPATIENT_CLIENTS)) {
+  void t.test(`a stall above the socketTimeout of ${name} is no outage`, { skip }, async (t) => {
+    const wire = await startHeldWire(t, (await startRedis(t)).port)
+    const client = create(wire.port)
+    const node = await startEngine(t, redisEngine(client))
+    await node.subscribe('topic')
+    wire.hold()
+    const published = Promise.allSettled([node.publish('topic', 1)])
+    await wire.untilHeld(/publish/i)
+
+    // The app's own client keeps its timeout, which starts after that of the engine would have.
+    const [[error]] = await Promise.all([
+      once(client, 'error'), Promise.allSettled([client.connect()])
+    ])
+    if (client instanceof Ioredis) client.disconnect()
+    t.match(error.message, /socket timeout/i)
+
+    wire.release()
+    t.match(await published, [{ status: 'fulfilled' }])
+    await node.receives(1)
+    t.strictSame(node.turns, ['up'])
+  })
+}
 
 const COMMAND_DEFAULTS: Readonly<Record<string, (url: string) => NodeRedisClient>> = {
   'the option asap': (url) => createClient({ url, commandOptions: { asap: true } }),
