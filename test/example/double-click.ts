@@ -8,3 +8,10 @@ export async function doubleClick (target: Locator, untilChanged: () => Promise<
   await mouse.down({ clickCount: 2 })
   await mouse.up({ clickCount: 2 })
 }
+
+/** Presses Enter twice on an element. The page has changed by the second time. */
+export async function pressEnterTwice (target: Locator, untilChanged: () => Promise<unknown>) {
+  await target.press('Enter')
+  await untilChanged()
+  await target.page().keyboard.press('Enter')
+}

@@ -97,7 +97,8 @@ export class CallTracker {
     // The server replaces an earlier join with the same ref, even if the new one fails.
     if (call.isJoin) this.#endJoin(call.ref, 'replaced')
     if (call.isJoin && error === undefined) this.#addJoin(call, topics)
-    else if (call.isStream) call.row.end(stateAfter(error))
+    // The row of a cancelled call stays, or the next row's button would move under the pointer.
+    else if (call.isStream || call.isLeft) call.row?.end(stateAfter(error))
     else call.row?.element.remove()
     const ms = Math.round(performance.now() - call.sentAt)
     const name = `${call.name} ${call.isStream && error === undefined ? 'end' : outcome}`
@@ -190,7 +191,7 @@ export function withRef (text) {
   return appendField(text, 'ref', random.toString(36))
 }
 
-/** Returns the state of a stream after its reply. */
+/** Returns the state of a call after its reply. */
 function stateAfter (error) {
   if (error === undefined) return 'completed'
   return error.statusCode === CANCELLED ? 'cancelled' : 'failed'

@@ -24,11 +24,11 @@ const CLOSE_CODES = {
   1013: 'try again later'
 }
 
-/** For each connection state, its label and the label of the button that changes it. */
-const STATES = {
-  closed: ['disconnected', 'Connect'],
-  connecting: ['connecting', 'Cancel'],
-  connected: ['connected', 'Disconnect']
+const STATE_LABELS = {
+  closed: 'disconnected',
+  connecting: 'connecting',
+  connected: 'connected',
+  closing: 'disconnecting'
 }
 
 /** Connects to a channel, sends messages from the editor, and shows received messages. */
@@ -41,7 +41,9 @@ export class Console {
   /** Undefined unless the channel has procedures. */
   #calls
   #state = h('output.state')
-  #connectButton = h('button.primary', { type: 'submit' })
+  // Two buttons, because a second click or Enter on a toggle would undo the first.
+  #connectButton = h('button.primary', { type: 'submit' }, 'Connect')
+  #disconnectButton = h('button', { type: 'button', click: () => this.#close() }, 'Disconnect')
   #picker = h('select', { 'aria-label': 'Message to send', change: () => this.#fill(0) })
   #editor = h('textarea', {
     'aria-label': 'Message',
@@ -85,15 +87,16 @@ export class Console {
     }
     this.#picker.append(...channel.receive.map((message) =>
       h('option', { value: message.key }, labelOf(message))))
-    const toggle = (event) => {
+    const submit = (event) => {
       event.preventDefault()
-      if (this.#socket === undefined) this.#open()
-      else this.#socket.close(1000)
+      this.#open()
     }
     const fill = () => this.#fill(this.#nextExample)
     this.element = h('section.console', { 'aria-label': 'Console' },
       h('h2', 'Console', this.#state),
-      h('form', { submit: toggle }, this.#form.element, this.#connectButton),
+      h('form', { submit },
+        this.#form.element,
+        h('div.buttons', this.#connectButton, this.#disconnectButton)),
       channel.receive.length > 0 && h('div.composer',
         h('div.actions',
           this.#picker,
@@ -137,15 +140,19 @@ export class Console {
     this.#socket = socket
     this.#calls?.reset()
     this.#setState('connecting')
+    let hasOpened = false
     socket.addEventListener('open', () => {
+      hasOpened = true
       this.#setState('connected')
       const hasProtocol = socket.protocol !== '' && !socket.protocol.startsWith(USER_PROTOCOL)
       this.#note('connected', hasProtocol ? `${url}\nsubprotocol ${socket.protocol}` : url)
     })
     socket.addEventListener('message', ({ data }) => this.#receive(data))
     socket.addEventListener('close', ({ code, reason }) => {
-      if (this.#state.dataset.state === 'connected') {
+      if (hasOpened) {
         this.#note(`closed ${code} ${CLOSE_CODES[code] ?? ''}`.trim(), reason || undefined)
+      } else if (this.#state.dataset.state === 'closing') {
+        this.#note('connection cancelled')
       } else {
         this.#note('connection failed', 'The server rejected the upgrade or is unreachable. ' +
           'Browsers hide the reason: check the path parameters, the query and your credentials.')
@@ -157,11 +164,16 @@ export class Console {
     })
   }
 
+  #close () {
+    this.#setState('closing')
+    this.#socket.close(1000)
+  }
+
   #setState (state) {
-    const [text, action] = STATES[state]
     this.#state.dataset.state = state
-    this.#state.textContent = text
-    this.#connectButton.textContent = action
+    this.#state.textContent = STATE_LABELS[state]
+    this.#connectButton.disabled = state !== 'closed'
+    this.#disconnectButton.disabled = state === 'closed' || state === 'closing'
     this.#sendButton.disabled = state !== 'connected'
     this.#form.element.disabled = state !== 'closed'
   }

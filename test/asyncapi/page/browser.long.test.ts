@@ -2,9 +2,11 @@ import t, { type Test } from 'tap'
 import type { Page } from 'playwright-core'
 import websock from '../../../src/index.ts'
 import { asyncapi } from '../../../src/asyncapi/index.ts'
+import { doubleClick, pressEnterTwice } from '../../example/double-click.ts'
 import { openPage, skipWithout } from '../../helpers/browser.ts'
 import { connect } from '../../helpers/client.ts'
 import { startExample, type ExampleServer } from '../../helpers/example.ts'
+import { startProxy } from '../../helpers/proxy.ts'
 import { buildApp, listen } from '../../helpers/server.ts'
 
 const skip = skipWithout('chromium')
@@ -86,6 +88,45 @@ void t.test('the log explains a rejected upgrade', { skip, timeout: 120_000 }, a
   t.equal(await page.textContent('.state'), 'disconnected')
 })
 
+void t.test('a second click or Enter does not undo Connect or Disconnect', {
+  skip, timeout: 120_000
+}, async (t) => {
+  const { page } = await openPage(t, (await example()).http('/docs#/channels/ws.echo'))
+  for (const repeat of [doubleClick, pressEnterTwice]) {
+    for (const [name, state] of [['Connect', 'connected'], ['Disconnect', 'disconnected']]) {
+      const button = page.locator(`button:text-is("${name}")`)
+      await repeat(button, () => page.waitForSelector(`.state:text-is("${state}")`))
+      t.equal(await page.textContent('.state'), state, `${repeat.name} on ${name}`)
+    }
+  }
+  const notes = page.locator('.log [data-direction=note] strong')
+  await notes.nth(3).waitFor()
+  t.strictSame(await notes.allTextContents(), [
+    'connected', 'closed 1000 normal', 'connected', 'closed 1000 normal'
+  ])
+})
+
+void t.test('Disconnect shows its effect while the server is unresponsive', {
+  skip, timeout: 120_000
+}, async (t) => {
+  const proxy = await startProxy(t, (await example()).port)
+  const { page } = await openPage(t, `http://127.0.0.1:${proxy.port}/docs#/channels/ws.echo`)
+  await connectConsole(page)
+  const resume = proxy.pause()
+  await page.click('text="Disconnect"')
+  t.equal(await page.textContent('.state'), 'disconnecting')
+  t.ok(await page.isDisabled('.composer .primary'))
+  resume()
+  await page.waitForSelector('.log >> text=closed 1000 normal')
+
+  proxy.disconnect()
+  await page.click('text="Connect"')
+  await page.click('text="Disconnect"')
+  const note = page.locator('.log [data-direction=note]').nth(2)
+  t.match(await note.textContent(), /•connection cancelled$/, 'it does not blame the credentials')
+  t.equal(await page.textContent('.state'), 'disconnected')
+})
+
 void t.test('a Gossip login works in the console', { skip, timeout: 120_000 }, async (t) => {
   const server = await example()
   const url = server.http('/docs#/channels/socket/receive.authenticate')
@@ -105,7 +146,7 @@ void t.test('a Gossip login works in the console', { skip, timeout: 120_000 }, a
   await page.click('#title')
   await page.goBack()
   await page.waitForSelector('.state[data-state=connected]')
-  await page.click('form .primary')
+  await page.click('text="Disconnect"')
   await page.waitForSelector('.log [data-direction=note] >> text=closed 1000 normal')
   t.strictSame(problems, [])
 })

@@ -1,6 +1,7 @@
 import type { Locator, Page } from 'playwright-core'
 import t, { type Test } from 'tap'
 import { asyncapi } from '../../../src/asyncapi/index.ts'
+import { doubleClick } from '../../example/double-click.ts'
 import { openPage, skipWithout } from '../../helpers/browser.ts'
 import { startServer } from '../../helpers/server.ts'
 import { until } from '../../helpers/until.ts'
@@ -101,6 +102,16 @@ void t.test('cancels a stream and a slow query', { ...options }, async (t) => {
   await page.getByRole('button', { name: 'Cancel wait #2' }).click()
   t.match(await entry(page, 'wait error').locator('.warning').innerText(), /^499 /)
   t.has(stats().requests, { count: { 499: 1 }, wait: { 499: 1 } })
+})
+
+void t.test('a double click on Cancel does not hit the next row', { ...options }, async (t) => {
+  const { page } = await openConsole(t)
+  await call(page, 'cards.watch', { input: 'text' })
+  await page.waitForSelector('.joins [data-state=joined] .status:text-is("1 received")')
+  await call(page, 'wait')
+  const cancel = page.getByRole('button', { name: 'Cancel wait #2' })
+  await doubleClick(cancel, () => entry(page, 'wait error').waitFor())
+  t.strictSame(await page.locator('.joins .status').allInnerTexts(), ['cancelled', '1 received'])
 })
 
 void t.test('joins and leaves, and tells a clean end from a revocation', {
