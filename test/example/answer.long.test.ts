@@ -1,10 +1,10 @@
 import { join } from 'node:path'
 import { setTimeout as later } from 'node:timers/promises'
 import type { Page } from 'playwright-core'
-import t from 'tap'
+import t, { type Test } from 'tap'
 import { openPage, skipWithout } from '../helpers/browser.ts'
 import { loadPlugin, startPlugin } from '../helpers/example/plugins.ts'
-import { startProxy } from '../helpers/proxy.ts'
+import { startProxy, type Proxy } from '../helpers/proxy.ts'
 import { FUZZ_SEED, pick, randomFrom } from '../helpers/random.ts'
 import type { Teardown, TestServer } from '../helpers/server.ts'
 
@@ -42,6 +42,70 @@ void t.test('a question survives a reload, and another page can approve it', {
   t.equal(await page.textContent('#text'), 'Three files. Gone.')
   t.notOk(await page.isVisible('#confirm'))
   t.strictSame(server.logs, [])
+})
+
+/** Opens a page behind a proxy, and waits for the question. The page's clock is paused. */
+async function openQuestion (t: Test): Promise<{ page: Page, proxy: Proxy }> {
+  const server = await start(t, async function * (_prompt, _signal, confirm) {
+    yield await confirm('Delete them?') ? 'Gone.' : 'Kept.'
+  })
+  const proxy = await startProxy(t, server.port)
+  const { page } = await openPage(t, 'about:blank')
+  await page.clock.install({ time: 0 })
+  await page.clock.pauseAt(Date.now())
+  await page.goto(`http://127.0.0.1:${proxy.port}/answer`)
+  await page.fill('#prompt', 'Tidy up!')
+  await page.press('#prompt', 'Enter')
+  await page.waitForSelector('#asked >> text=Delete them?')
+  return { page, proxy }
+}
+
+/** Lets the page reconnect, and resolves with its response and the note about its decision. */
+async function reconnect (page: Page): Promise<string[]> {
+  await page.evaluate("dispatchEvent(new Event('online'))")
+  await page.waitForSelector('#state >> text=complete')
+  return page.locator('#text, #decision').allTextContents()
+}
+
+void t.test('the latest decision that is made offline counts', {
+  skip: skipWithout('chromium')
+}, async (t) => {
+  const { page, proxy } = await openQuestion(t)
+  proxy.cut()
+  await page.waitForSelector('#state >> text=offline')
+  for (const choice of ['Allow', 'Deny']) {
+    await page.click(`#confirm >> text=${choice}`)
+    t.strictSame(await page.locator('#decision').allTextContents(), [
+      `${choice} is not confirmed. Your latest choice is sent after reconnecting.`
+    ])
+  }
+  t.strictSame(await reconnect(page), ['Kept.', 'Denied.'])
+})
+
+void t.test('a decision that is lost on a dead link is sent again', {
+  skip: skipWithout('chromium')
+}, async (t) => {
+  const { page, proxy } = await openQuestion(t)
+  proxy.blackHole()
+  await page.click('#confirm >> text=Allow')
+  t.strictSame(await page.locator('#decision').allTextContents(), ['Sending Allow …'])
+  proxy.cut()
+  await page.waitForSelector('#state >> text=offline')
+  t.strictSame(await reconnect(page), ['Gone.', 'Allowed.'])
+})
+
+void t.test('the page says that a decision came too late', {
+  skip: skipWithout('chromium')
+}, async (t) => {
+  const { page, proxy } = await openQuestion(t)
+  proxy.cut()
+  await page.waitForSelector('#state >> text=offline')
+  const phone = await page.context().newPage()
+  await phone.goto(page.url())
+  await phone.click('#confirm >> text=Allow')
+  await phone.waitForSelector('#state >> text=complete')
+  await page.click('#confirm >> text=Deny')
+  t.strictSame(await reconnect(page), ['Gone.', 'Allowed: your Deny came too late.'])
 })
 
 void t.test('a finished response has its text while the page draws no frames', {
