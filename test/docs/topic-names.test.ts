@@ -20,6 +20,8 @@ const SHARED = {
   // These have the same messages.
   'access *': ['docs/guides/authentication.md', 'docs/reference/server-api.md'],
   'inbox *': ['docs/guides/broadcasting.md', 'example/recipes/workers.md'],
+  // The first page edits the file that the second shows.
+  'list *, with history': ['docs/getting-started/tutorial.md', 'docs/guides/live-data.md'],
   // One logout revokes both.
   'login *': ['docs/reference/server-api.md', 'example/recipes/login.md'],
   // These share only their presence.

@@ -7,7 +7,8 @@ import { skipWithout } from '../helpers/browser.ts'
 import {
   findCodeBlock, PACKED_PAGES, PRODUCTION_APP, readPage, ROOT
 } from '../helpers/manual/pages.ts'
-import { installProject, PAGE, runShell, startNode, startTerminal } from './project.ts'
+import { checkProject, installProject, runShell, startNode, startTerminal } from './project.ts'
+import { switchToJose, switchToRedis, switchToTypeBox } from './variants.ts'
 
 void t.test('the manual shows each file of the project, except for two', async (t) => {
   const manual = PACKED_PAGES.map(readPage).join('\n')
@@ -25,13 +26,7 @@ void t.test('schema.sql has the tables of writeOnce', async (t) => {
 void t.test('the installed project', { skip: skipWithout('postgres') }, async (t) => {
   const project = await installProject(t)
 
-  await t.test('has no type error', async (t) => {
-    t.equal(await runShell(project.folder, 'npx tsc'), '')
-  })
-
-  await t.test('passes its test', async (t) => {
-    t.match(await runShell(project.folder, findCodeBlock(PAGE, '--test')), /\bpass 1\n/)
-  })
+  await t.test('compiles, and passes its test', (t) => checkProject(t, project))
 
   await t.test('does not start with a secret that comes too late for writeOnce', async (t) => {
     const script = `
@@ -42,7 +37,7 @@ void t.test('the installed project', { skip: skipWithout('postgres') }, async (t
       await setUp(Fastify())
       process.exit(0)`
     const start = runShell(project.folder, `node --eval '${script}' 2>&1`)
-    await t.rejects(start, /ZodError.+JWT_SECRET/s)
+    await t.rejects(start, /Error: Set JWT_SECRET/)
   })
 
   await t.test('follows the four steps', async (t) => {
@@ -80,5 +75,15 @@ void t.test('the installed project', { skip: skipWithout('postgres') }, async (t
     t.match(await bob.prints('ended'), 'You are not a member')
     bob.type('add Cake')
     t.equal(await bob.prints('not a member'), 'Rejected: You are not a member of this list')
+  })
+
+  // This changes the project, so it comes last. The campaigns run the variants through faults.
+  await t.test('works with TypeBox, jose and Redis', {
+    skip: skipWithout('redis-server')
+  }, async (t) => {
+    await switchToTypeBox(project)
+    await switchToJose(project)
+    await switchToRedis(t, project)
+    await checkProject(t, project)
   })
 })

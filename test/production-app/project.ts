@@ -5,6 +5,8 @@ import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseEnv, promisify } from 'node:util'
+import type { Test } from 'tap'
+import type { Broker } from '../helpers/brokers.ts'
 import { startPostgres, type PostgresServer } from '../helpers/brokers/postgres.ts'
 import { findCodeBlock } from '../helpers/manual/pages.ts'
 import { pin } from '../helpers/npm.ts'
@@ -19,6 +21,8 @@ export interface Project {
   readonly folder: string
   readonly postgres: PostgresServer
   readonly secret: string
+  /** The broker, if it is not the database. */
+  readonly redis?: Broker
 }
 
 export type AppNode = Awaited<ReturnType<typeof startNode>>
@@ -30,18 +34,26 @@ export async function installProject (t: Teardown): Promise<Project> {
   const { tarball } = await pack(parent)
   const folder = join(parent, 'lists')
   await mkdir(folder)
-  const pinArgument = (name: string) =>
-    name.startsWith('-') ? name : name.endsWith('.tgz') ? tarball : pin(name)
-  const install = findCodeBlock(PAGE, 'npm init').replace(
-    /^npm install (.+)$/gm,
-    (_line, names) => `npm install --no-audit ${names.split(' ').map(pinArgument).join(' ')}`
-  )
-  await runShell(folder, install)
+  await runShell(folder, pinInstalls(findCodeBlock(PAGE, 'npm init').replace(/\S+\.tgz/, tarball)))
 
   const postgres = await startPostgres(t)
   await runShell(folder, findCodeBlock(PAGE, 'psql').replace(/postgres:\/\/\S+/, postgres.url))
   const secret = parseEnv(await readFile(join(folder, '.env'), 'utf8'))['JWT_SECRET'] ?? ''
   return { folder, postgres, secret }
+}
+
+/** Gives the packages in these commands the versions that the repository is tested with. */
+export function pinInstalls (commands: string): string {
+  const pinArgument = (name: string) => /^-|\.tgz$/.test(name) ? name : pin(name)
+  return commands
+    .replace(/(?<=^npm install ).+/gm, (names) => names.split(' ').map(pinArgument).join(' '))
+    .replace(/^npm (un)?install/gm, '$& --no-audit')
+}
+
+/** Checks the project's types, and runs its own test. */
+export async function checkProject (t: Test, { folder }: Project): Promise<void> {
+  t.equal(await runShell(folder, 'npx tsc'), '', 'has no type error')
+  t.match(await runShell(folder, findCodeBlock(PAGE, '--test')), /\bpass 1\n/, 'passes its test')
 }
 
 /** Runs commands, and resolves with their output. Rejects with it if one of them fails. */

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { createSigner } from 'fast-jwt'
 import Fastify from 'fastify'
 import { connect } from 'fastify-websock/testing'
 import { setUp } from './app.ts'
@@ -9,8 +10,9 @@ void test('a member sees the changes of a list until they are removed', async (t
   const app = Fastify()
   t.after(() => app.close())
   await setUp(app)
+  const sign = createSigner({ key: process.env['JWT_SECRET'] ?? '', expiresIn: '1m' })
   async function logIn (user: string) {
-    const token = app.jwt.sign({ sub: user }, { expiresIn: '1m' })
+    const token = sign({ sub: user })
     const { api } = await connect<typeof route>(app, '/ws', { auth: { user, token } })
     return api
   }

@@ -4,21 +4,20 @@ import type { FastifyInstance } from 'fastify'
 import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
 import websock from 'fastify-websock'
 import { postgresEngine } from 'fastify-websock/postgres'
-import { z } from 'zod'
 import { route } from './route.ts'
 import { secret } from './write-once.ts'
 
-const Environment = z.object({ DATABASE_URL: z.string(), JWT_SECRET: z.string().min(32) })
-
 export async function setUp (app: FastifyInstance): Promise<void> {
   // A secret that was set after `write-once.ts` had loaded does not count.
-  const { DATABASE_URL, JWT_SECRET } = Environment.parse({ ...process.env, JWT_SECRET: secret })
+  if (secret === undefined || secret.length < 32) {
+    throw new Error('Set JWT_SECRET to at least 32 characters')
+  }
 
   app.setValidatorCompiler(validatorCompiler)
   app.setSerializerCompiler(serializerCompiler)
-  await app.register(jwt, { secret: JWT_SECRET, verify: { requiredClaims: ['sub', 'exp'] } })
+  await app.register(jwt, { secret, verify: { requiredClaims: ['sub', 'exp'] } })
   await app.register(postgres, {
-    connectionString: DATABASE_URL,
+    connectionString: readSetting('DATABASE_URL'),
     connectionTimeoutMillis: 5000,
     statement_timeout: 10_000,
     // Frees the locks of a node that has vanished in the middle of a transaction.
@@ -33,4 +32,12 @@ export async function setUp (app: FastifyInstance): Promise<void> {
   })
 
   app.get('/ws', route)
+}
+
+function readSetting (name: string): string {
+  const value = process.env[name]
+  if (value === undefined || value === '') {
+    throw new Error(`Set ${name}`)
+  }
+  return value
 }
