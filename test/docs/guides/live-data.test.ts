@@ -1,4 +1,4 @@
-// Runs the examples of "Keeping queries current", and the session of the React guide.
+// Runs the examples of "Keeping queries current", and the room and session of the React guide.
 import { createRequire } from 'node:module'
 import { compileFunction } from 'node:vm'
 import { transformSync } from 'esbuild'
@@ -10,8 +10,9 @@ import * as websockClient from '../../../src/client/index.ts'
 import * as websock from '../../../src/index.ts'
 import { loadReact, renderHook, serve, type Libraries } from '../../helpers/client/react.ts'
 import { namedBlocksOf, readPage } from '../../helpers/manual/pages.ts'
+import { startProxy } from '../../helpers/proxy.ts'
 import { startServer } from '../../helpers/server.ts'
-import { gate } from '../../helpers/until.ts'
+import { gate, until } from '../../helpers/until.ts'
 
 const require = createRequire(import.meta.url)
 const { connect, createApi, queryOf } = websockClient
@@ -230,4 +231,44 @@ void t.test('since keeps rendered data unless it has changed', async (t) => {
   }, {}, provide(queryClient))
   await hook.until((text) => text === 'live ann new')
   t.strictSame(db.reads, [1, 2, 2])
+})
+
+void t.test('a room keeps its lines and updates its users when it is recovered', async (t) => {
+  const { procedures } = runBlock(blocks.get('room.ts')!, react)
+  const { useRoom } =
+    runBlock(blocks.get('use-room.ts')!, react, { 'fastify-websock/react': react.hooks })
+  const { app, port } = await startServer(t, (app) => {
+    app.get('/', { websocketHandler: { init: ({ query }, ws) => ws.ok(query), procedures } })
+  })
+  const chat = websock.topic<{ Message: object }>('chat', { keep: { messages: 500, ms: 120_000 } })
+  const online = (): string => app.websock.presence('online').map(({ key }) => key).join()
+
+  function openApi (user: string, port: number): any {
+    const options = { WebSocket, firstWaitMs: 5, maxWaitMs: 20 }
+    const client = connect<any>(`ws://127.0.0.1:${port}/?user=${user}`, options)
+    t.teardown(() => client.close())
+    return createApi(client)
+  }
+  const bob = websockClient.joinRoom(openApi('bob', port).room, undefined)
+  await until(() => online() === 'bob')
+  const network = await startProxy(t, port)
+  const api = openApi('ann', network.port)
+  const hook = renderHook(t, react, () => useRoom(api), {})
+  await hook.until(({ value }) => value?.users.includes('bob'))
+  await app.websock.broadcast(chat, { text: 'before' })
+  await hook.until(({ value }) => value.lines.length === 1)
+
+  network.disconnect()
+  await hook.until(({ status }) => status === 'rejoining')
+  bob.leave()
+  await until(() => online() === '')
+  await app.websock.broadcast(chat, { text: 'missed' })
+  const rendersBefore = hook.renders.length
+  network.reconnect()
+
+  const { value } = await hook.until(({ value }) => value.lines.includes('missed'))
+  t.strictSame(value, { users: ['ann'], lines: ['before', 'missed'] })
+  const live = hook.renders.slice(rendersBefore).filter(({ result }) => result.status === 'live')
+  t.notOk(live.some(({ result }) => result.value.users.includes('bob')), 'no live render has Bob')
+  t.equal(app.websock.stats().kept.recovered, 1)
 })
