@@ -50,6 +50,17 @@ void t.test('does not retry a call after an error reply', async (t) => {
   t.strictSame(sim.socket.sent, [])
 })
 
+void t.test('sends later calls after one with retry has failed with a 5xx', async (t) => {
+  const { sim, api } = await simulateApi(t)
+  const first = track(api.cards.move(1, { retry: true }))
+  const { ref } = lastCall(sim)
+  track(api.cards.move(2, { retry: true }))
+  sim.socket.push({ $reply: ref, error: { statusCode: 500, code: 'DOWN', message: 'Down' } })
+  await sim.reconnect()
+  t.equal(first.error.statusCode, 500)
+  t.match(sim.socket.sent, { length: 1, 0: { input: 2 } })
+})
+
 void t.test('passes no reply to listeners, and ignores one for no pending call', async (t) => {
   const received: unknown[] = []
   const { sim, api } = await simulateApi(t, {
