@@ -89,7 +89,26 @@ test('a quiet server without receipts keeps a client that had them', async (t, c
   t.strictSame(sender.lost, [])
 })
 
-test('without ping frames, such a server counts as dead only once', async (t, clock) => {
+for (const [handover, expected] of [[true, 1], [false, 0]] as const) {
+  test(`with handover: ${handover}, a silent server gets ${expected} pings`, async (t, clock) => {
+    let pings = 0
+    const server = await startScripted(t, ({ socket }) => socket.on('ping', () => pings++))
+    const sender = new Sender(t, { url: server.url, runs: [] }, { WebSocket, handover })
+    await sender.untilOpen()
+    let pongs = 0
+    sender.socket.on('pong', () => pongs++)
+    sender.send(1)
+    await clock.advance(1000)
+    await until(() => pongs === expected)
+    await clock.advance(120_000)
+    sender.send(2)
+    await until(() => server.received.length === 2)
+
+    t.strictSame([pings, sender.ends], [expected, []])
+  })
+}
+
+test('without ping frames, a quiet server counts as dead only once', async (t, clock) => {
   const { quiet, sender } = await rollBack(t, BrowserSocket as typeof WebSocket)
   sender.send(1)
   await clock.advance(30_000)
