@@ -16,7 +16,8 @@ export interface WebsockMetricsOptions {
   /**
    * The application's prom-client registry, such as its default `register`.
    *
-   * A registry of `@prometheus-io/client`, which fastify-metrics uses since version 14, works too.
+   * A registry of `@prometheus-io/client` or `@platformatic/prom-client` works too. fastify-metrics
+   * uses the first since version 14, and version 15 prefers the second if it is installed.
    * Still install `prom-client`, and in TypeScript cast the registry `as never`.
    */
   readonly registry: Registry
