@@ -3,7 +3,7 @@ import { resolve } from 'node:path'
 import { buildSync } from 'esbuild'
 import t from 'tap'
 import { skipWithout } from '../../helpers/browser.ts'
-import { visit } from '../../helpers/browser/cached-page.ts'
+import { visit, withCache } from '../../helpers/browser/cached-page.ts'
 import { startServer } from '../../helpers/server.ts'
 import { until } from '../../helpers/until.ts'
 
@@ -35,7 +35,7 @@ function buildPage (): string {
 void t.test(
   'disconnects when the user leaves the page, and reconnects when they come back',
   { skip: skipWithout('chromium'), timeout: 300_000 },
-  async (t) => {
+  (t) => withCache(async () => {
     const received: unknown[] = []
     const { app, port } = await startServer(t, (app) => {
       app.get('/', (_request, reply) => reply.type('text/html').send(buildPage()))
@@ -49,15 +49,15 @@ void t.test(
     })
     const online = (): string[] => app.websock.presence('lobby').map(({ key }) => key)
 
-    const { run } = await visit(t, `http://127.0.0.1:${port}/`)
+    const { leaveFor, goBack } = await visit(t, `http://127.0.0.1:${port}/`)
     await until(() => online().length === 2)
-    await run('location.href = "/other"')
+    await leaveFor('/other')
     await until(() => online().length === 0)
     t.strictSame(received, ['goodbye'])
 
-    await run('history.back()')
+    await goBack()
     await until(() => received.length === 2)
     t.equal(received[1], 'restored, the other is closed')
     t.strictSame(online(), ['/ws/kept'])
-  }
+  })
 )

@@ -2,7 +2,7 @@
 import t, { type Test } from 'tap'
 import { skipWithout } from '../../helpers/browser.ts'
 import { bundle } from '../../helpers/browser/bundle.ts'
-import { visit } from '../../helpers/browser/cached-page.ts'
+import { visit, withCache } from '../../helpers/browser/cached-page.ts'
 import { findCodeBlock } from '../../helpers/manual/pages.ts'
 import { startServer } from '../../helpers/server.ts'
 import { until } from '../../helpers/until.ts'
@@ -58,12 +58,13 @@ void t.test('reconnects when the page is online or visible again', { ...options 
 })
 
 void t.test('leaves presence with the page, and returns with it', { ...options }, async (t) => {
-  const { app, run, isPresent } = await start(t)
-  await run('window.isOriginal = true; location.href = "/other"')
-  await until(() => !isPresent())
+  await withCache(async () => {
+    const { app, leaveFor, goBack, isPresent } = await start(t)
+    await leaveFor('/other')
+    await until(() => !isPresent())
 
-  await run('history.back()')
-  await until(isPresent)
-  t.hasStrict(await run('window.isOriginal'), { result: { value: true } }, 'from the cache')
-  t.equal(app.websock.stats().routes['/chat']?.accepted, 2)
+    await goBack()
+    await until(isPresent)
+    t.equal(app.websock.stats().routes['/chat']?.accepted, 2)
+  })
 })

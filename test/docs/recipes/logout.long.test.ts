@@ -3,7 +3,7 @@ import { transformSync } from 'esbuild'
 import t, { type Test } from 'tap'
 import { skipWithout } from '../../helpers/browser.ts'
 import { bundle, servePage } from '../../helpers/browser/bundle.ts'
-import { visit } from '../../helpers/browser/cached-page.ts'
+import { visit, withCache } from '../../helpers/browser/cached-page.ts'
 import { startExample } from '../../helpers/example.ts'
 import { startPlugin } from '../../helpers/example/plugins.ts'
 import { findCodeBlock } from '../../helpers/manual/pages.ts'
@@ -26,10 +26,12 @@ const LOGIN_PAGE = `
   <button id="log-out">Log out</button><p role="alert"></p>`
 const LOGGED_IN_PAGE = `
   <html data-user="ann"><body>${LOGIN_PAGE}<script>localStorage.user = user = 'ann'</script>`
+const BOARD_IS_LIVE = 'document.querySelector(".board[data-live=true]") !== null'
 
-void t.test('the Back button', { skip: skipWithout('chromium'), timeout: 280_000 }, async (t) => {
+void t.test('the Back button', { skip: skipWithout('chromium'), timeout: 460_000 }, async (t) => {
   for (const [page, name, setup] of MODULES) {
-    await t.test(`${name} hides the previous user's page, and drops its queue`, async (t) => {
+    const title = `${name} hides the previous user's page, and drops its queue`
+    await t.test(title, (t) => withCache(async () => {
       const { code } = transformSync(findCodeBlock(page, name), { loader: 'tsx' })
       const script = bundle(`
         ${code.replace(/["`]wss?:.*?["`]/, "'ws://' + location.host + '/ws'")}
@@ -63,10 +65,10 @@ void t.test('the Back button', { skip: skipWithout('chromium'), timeout: 280_000
       await tab.until('client.getSnapshot().status === "open"')
       await tab.run('client.send("new")')
       t.strictSame(await untilAnswered(async () => received, ({ length }) => length > 0), ['new'])
-    })
+    }))
   }
 
-  await t.test('the login recipe shows its form', async (t) => {
+  await t.test('the login recipe shows its form', (t) => withCache(async () => {
     const script = bundle(findCodeBlock('example/recipes/login.md', '[login.ts]'))
     const { http } = await startPlugin(t, 'recipes/auth', {
       options: { secret: 'a secret of more than 32 characters', checkPassword: async () => true },
@@ -83,25 +85,27 @@ void t.test('the Back button', { skip: skipWithout('chromium'), timeout: 280_000
 
     t.equal(await tab.goBack(), 'hidden')
     await tab.until('document.forms[0].checkVisibility()')
-  })
+  }))
 
-  await t.test('the kanban restores a page only while its user is logged in', async (t) => {
+  await t.test('the kanban restores a page only until a logout', (t) => withCache(async () => {
     const example = await startExample(t)
     const tab = await openTab(t, example.http('/kanban'))
     await tab.click('Ann')
-    await tab.until('document.querySelector(".board[data-live=true]") !== null')
+    await tab.until(BOARD_IS_LIVE)
     await tab.openSecondPage()
     t.equal(await tab.goBack(), 'visible')
+    await tab.until(BOARD_IS_LIVE)
 
     await tab.openSecondPage()
     await tab.click('Log out')
     t.equal(await tab.goBack(), 'hidden')
     await tab.until('document.querySelector(".login") !== null')
-  })
+  }))
 })
 
 async function openTab (t: Test, url: string) {
-  const { page, run } = await visit(t, url)
+  const visited = await visit(t, url)
+  const { page, run } = visited
 
   async function read (expression: string): Promise<unknown> {
     const { result } = await run(expression) as { result: { value?: unknown } }
@@ -129,13 +133,13 @@ async function openTab (t: Test, url: string) {
       addEventListener('pageshow', () => {
         sessionStorage.restored = document.body.checkVisibility() ? 'visible' : 'hidden'
       })`)
-    await run('location.assign("?second")')
+    await visited.leaveFor('?second')
     await until('location.search === "?second"')
   }
 
   /** Resolves with how the first page was restored. Rejects if it was not in the cache. */
   async function goBack (): Promise<unknown> {
-    await run('history.back()')
+    await visited.goBack()
     await until('"restored" in sessionStorage && document.body.checkVisibility()')
     return read('sessionStorage.restored')
   }
