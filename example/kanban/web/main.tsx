@@ -2,14 +2,16 @@ import { StrictMode } from 'react'
 import { createRoot } from 'react-dom/client'
 import { App } from './app.tsx'
 import { restoreSession } from './session.ts'
-import { ignoreDoubleClicks } from './ui/double-clicks.ts'
+import { recoverLostFocus } from './ui/lost-focus.ts'
+import { ignoreRepeatedPresses } from './ui/repeated-presses.ts'
 
 const container = document.getElementById('root')
 if (container === null) {
   throw new Error('index.html has no #root')
 }
 
-ignoreDoubleClicks()
+ignoreRepeatedPresses()
+recoverLostFocus()
 
 // This connects, so it must not run in a component: React may render those more than once.
 const restoredSession = restoreSession()

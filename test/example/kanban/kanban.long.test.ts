@@ -154,6 +154,8 @@ void t.test('the kanban board', { skip, timeout: 280_000 }, async (t) => {
     await bob.goOnline()
     await bob.button('Save').click()
     await bob.shows(t, '.conflict strong', ['By Ann'])
+    await bob.shows(t, ':focus', ['Save'])
+    await bob.page.keyboard.press('Enter')
     await bob.button('Replace with mine').click()
     await ann.shows(t, 'dialog h2, .lock', ['By Bob'])
   })
@@ -183,6 +185,7 @@ void t.test('the kanban board', { skip, timeout: 280_000 }, async (t) => {
     await bob.edit('Too late')
     await ann.button('Members').click()
     await ann.page.getByLabel('Role of Bob').selectOption('viewer')
+    await ann.button('Save Bob Lindqvist').click()
     await bob.shows(t, 'dialog [role=alert]', ['An admin has changed your role'])
     await ann.shows(t, '.card .lock', [])
 

@@ -1,8 +1,9 @@
-// The kanban board in Chromium, after double clicks, lost replies and changes by somebody else.
+// The kanban board in Chromium, after repeated presses, lost replies and changes by somebody else.
 import t, { type Test } from 'tap'
 import { skipWithout } from '../../helpers/browser.ts'
 import { startExample } from '../../helpers/example.ts'
 import { openAs, type KanbanTab } from '../../helpers/example/kanban-tab.ts'
+import { until } from '../../helpers/until.ts'
 import { doubleClick } from '../double-click.ts'
 
 const skip = skipWithout('chromium')
@@ -22,6 +23,7 @@ void t.test('the kanban board', { skip, timeout: 280_000 }, async (t) => {
       tab.network.reconnect()
       await tab.page.reload()
       await tab.page.waitForSelector('.board[data-live=true]')
+      tab.sent.length = 0
     }
   })
 
@@ -42,6 +44,78 @@ void t.test('the kanban board', { skip, timeout: 280_000 }, async (t) => {
   await t.test('a double click on Summary leaves it open', async (t) => {
     await doubleClick(ann.button('Summary'), () => ann.page.waitForSelector('.summary'))
     t.equal(await ann.page.locator('.summary').count(), 1)
+  })
+
+  await t.test('a repeated Enter neither undoes nor submits what the first did', async (t) => {
+    for (const [name, opened] of [['Summary', '.summary'], ['Members', 'dialog']] as const) {
+      await ann.button(name).press('Enter')
+      await ann.page.waitForSelector(opened)
+      await ann.page.keyboard.press('Enter')
+      t.equal(await ann.page.locator(opened).count(), 1, name)
+    }
+    await ann.closeDialog()
+
+    await ann.openCard('Choose a typeface')
+    await ann.button('Edit').press('Enter')
+    await ann.page.waitForSelector('dialog .primary[aria-disabled=false]')
+    await ann.page.keyboard.press('Enter')
+    await ann.page.keyboard.press('Tab')
+    t.equal(await ann.page.getByLabel('Title').and(ann.page.locator(':focus')).count(), 1)
+    t.strictSame(await callsOf(ann, 'cards.update'), [])
+    await ann.closeDialog()
+
+    // A key that is held down repeats.
+    const { keyboard } = ann.page
+    await ann.button('New card').click()
+    await ann.page.getByLabel('Description').focus()
+    await keyboard.down('Enter')
+    await keyboard.down('Enter')
+    await keyboard.up('Enter')
+    t.equal(await ann.page.getByLabel('Description').inputValue(), '\n\n')
+
+    await ann.button('Cancel').focus()
+    await keyboard.down('Enter')
+    await ann.shows(t, ':focus', ['New card'])
+    await keyboard.down('Enter')
+    await keyboard.up('Enter')
+    t.equal(await ann.page.locator('dialog').count(), 0)
+  })
+
+  await t.test('a second press neither undoes Remove or Add, nor grants a role', async (t) => {
+    const { keyboard, mouse } = ann.page
+    const remove = ann.button('Remove Cy Tanaka')
+    const add = ann.button('Add Cy Tanaka')
+    await ann.button('Members').click()
+
+    for (const [button, opposite] of [[remove, add], [add, remove]] as const) {
+      await button.press('Enter')
+      await opposite.waitFor()
+      await keyboard.press('Enter')
+      await ann.shows(t, '.members li:focus .member-name', ['Cy Tanaka'])
+    }
+    for (const width of [360, 1280]) {
+      await ann.page.setViewportSize({ width, height: 720 })
+      for (const [button, opposite] of [[remove, add], [add, remove]] as const) {
+        await button.click()
+        await opposite.waitFor()
+        // Too late for a double click.
+        await mouse.down()
+        await mouse.up()
+      }
+    }
+    t.equal((await callsOf(ann, 'members.remove')).length, 3)
+    t.equal((await callsOf(ann, 'members.save')).length, 3)
+
+    ann.sent.length = 0
+    for (const key of ['ArrowDown', 'ArrowDown', 'ArrowUp']) {
+      await ann.page.getByLabel('Role of Cy').press(key)
+    }
+    t.strictSame(await callsOf(ann, 'members.save'), [])
+
+    await keyboard.press('Tab')
+    await keyboard.press('Enter')
+    await bob.button('Members').click()
+    await bob.shows(t, '.members li:has-text("Cy") .role', ['editor'])
   })
 
   await t.test('a reopened card shows its pending comment, and sends it once', async (t) => {
@@ -74,7 +148,13 @@ void t.test('the kanban board', { skip, timeout: 280_000 }, async (t) => {
       'Changes to “Redirect the old blog addresses”', 'Redirect everything', 'Not saved',
       'Comment on “Redirect the old blog addresses”', 'Nearly done', 'This card does not exist'
     ])
+    bob.page.once('dialog', (confirmation) => confirmation.accept())
     await bob.button('Discard').first().click()
+    await bob.shows(t, '.drafts:focus .prose', ['Nearly done'])
+
+    // The next draft has moved under the pointer.
+    bob.page.once('dialog', (confirmation) => confirmation.dismiss())
+    await bob.button('Discard').click()
     await bob.shows(t, '.drafts .prose', ['Nearly done'])
   })
 
@@ -179,6 +259,18 @@ void t.test('the page explains its failures in plain words', { skip }, async (t)
   await tab.page.getByRole('button', { name: 'Bob' }).click()
   await tab.shows(t, '[role=alert]', ['The login has failed. Try again later.'])
 })
+
+/** Returns the calls of a procedure that the tab has made so far. */
+async function callsOf (tab: KanbanTab, procedure: string): Promise<unknown[]> {
+  // Frames are recorded in order, so the record is complete once it has a later call.
+  const start = tab.sent.length
+  await until(async () => {
+    // This makes TanStack Query fetch again.
+    await tab.page.evaluate('dispatchEvent(new Event("visibilitychange"))')
+    return tab.sent.slice(start).some(({ $call }) => $call === 'boards.list')
+  })
+  return tab.sent.filter(({ $call }) => $call === procedure)
+}
 
 async function goOffline (t: Test, tab: KanbanTab): Promise<void> {
   tab.network.disconnect()

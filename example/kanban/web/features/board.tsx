@@ -69,7 +69,11 @@ function BoardView ({ board, isLive }: { board: Board, isLive: boolean }) {
         </div>
         <Search boardId={board.id} onSelect={setOpenCardId} />
         <div className='actions'>
-          <button aria-expanded={isSummaryOpen} onClick={() => setIsSummaryOpen(!isSummaryOpen)}>
+          <button
+            aria-expanded={isSummaryOpen}
+            aria-disabled={isSummaryOpen}
+            onClick={() => setIsSummaryOpen(true)}
+          >
             Summary
           </button>
           <button onClick={() => setDialog('members')}>Members</button>

@@ -1,5 +1,5 @@
 import { useMutation } from '@tanstack/react-query'
-import { useRef, useState } from 'react'
+import { useState } from 'react'
 import { COLUMN_NAMES } from '../../shared/board.ts'
 import { USER_NAMES } from '../../shared/users.ts'
 import type { Board, Card } from '../connection.ts'
@@ -21,18 +21,11 @@ export function CardDialog ({ board, card, canEdit, onClose }: CardDialogProps) 
   const { api } = useSession()
   const [isEditing, setIsEditing] = useState(false)
   const remove = useMutation({ mutationFn: api.cards.delete })
-  const content = useRef<HTMLDivElement>(null)
 
   function handleDelete (): void {
     if (confirm(`Delete “${card.title}” and its comments?`)) {
       remove.mutate({ boardId: card.boardId, cardId: card.id })
     }
-  }
-
-  function stopEditing (): void {
-    setIsEditing(false)
-    // The form had the focus, which would otherwise be lost with it.
-    content.current?.focus()
   }
 
   const details = (
@@ -57,8 +50,10 @@ export function CardDialog ({ board, card, canEdit, onClose }: CardDialogProps) 
 
   return (
     <Dialog title={card.title} onClose={onClose}>
-      <div ref={content} className='stack' tabIndex={-1}>
-        {isEditing ? <CardEditor board={board} card={card} onDone={stopEditing} /> : details}
+      <div className='stack'>
+        {isEditing
+          ? <CardEditor board={board} card={card} onDone={() => setIsEditing(false)} />
+          : details}
       </div>
       <Comments card={card} />
     </Dialog>

@@ -24,6 +24,7 @@ export function CardEditor ({ board, card, onDone }: CardEditorProps) {
   const { api } = useSession()
   const address = { boardId: card.boardId, cardId: card.id }
   const lock = useJoin(api.locks.hold, { ...address, tab: TAB })
+  const hasLock = lock.status === 'live'
   // `card` follows the edits of others, but the draft is based on the card as it was.
   const [initial] = useState({ version: card.version, fields: fieldsOf(card) })
   const draft = useDraft({
@@ -38,9 +39,8 @@ export function CardEditor ({ board, card, onDone }: CardEditorProps) {
     ? draft.error.data.current
     : undefined
 
-  function handleSubmit (): void {
-    // While the user sees a newer version, saving replaces that one.
-    const { version } = conflict ?? draft.value
+  /** Saves the draft in place of this version of the card. */
+  function save ({ version }: Pick<Card, 'version'>): void {
     const input = { ...address, version, fields: draft.value.fields }
     draft.send((options) => api.cards.update(input, options))
   }
@@ -65,14 +65,16 @@ export function CardEditor ({ board, card, onDone }: CardEditorProps) {
         fields={draft.value.fields}
         members={board.members}
         error={conflict ? undefined : draft.error}
-        submitLabel={conflict ? 'Replace with mine' : 'Save'}
+        submitLabel='Save'
         isPending={draft.isPending}
-        canSubmit={lock.status === 'live'}
+        canSubmit={hasLock && !conflict}
         onChange={(fields) => draft.change({ ...draft.value, fields })}
-        onSubmit={handleSubmit}
+        onSubmit={() => save(draft.value)}
         onCancel={handleCancel}
       >
-        {conflict && <Conflict current={conflict} />}
+        {conflict && (
+          <Conflict current={conflict} canReplace={hasLock} onReplace={() => save(conflict)} />
+        )}
       </CardForm>
     </>
   )
@@ -82,7 +84,14 @@ function fieldsOf ({ title, description, label, assignee, dueAt }: Card): CardFi
   return { title, description, label, assignee, dueAt }
 }
 
-function Conflict ({ current }: { current: Card }) {
+interface ConflictProps {
+  current: Card
+  canReplace: boolean
+  onReplace: () => void
+}
+
+/** Has a button of its own, so that a second press on Save replaces nothing. */
+function Conflict ({ current, canReplace, onReplace }: ConflictProps) {
   return (
     <div className='notice wait conflict' role='alert'>
       <p>{USER_NAMES[current.editedBy]} saved another version while you were editing:</p>
@@ -95,6 +104,7 @@ function Conflict ({ current }: { current: Card }) {
           <DueDate card={current} />
         </div>
       </blockquote>
+      <button type='button' disabled={!canReplace} onClick={onReplace}>Replace with mine</button>
     </div>
   )
 }

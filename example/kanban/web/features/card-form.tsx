@@ -31,7 +31,12 @@ export function CardForm (props: CardFormProps) {
   // The date input holds its own value, because a date that is half typed has none.
   const [initialDay] = useState(dueAt?.toISOString().split('T')[0])
   const titleInput = useRef<HTMLInputElement>(null)
-  useEffect(() => titleInput.current?.focus(), [])
+  useEffect(() => {
+    // In a form that is already filled in, a second Enter would submit it.
+    if (titleInput.current?.value === '') {
+      titleInput.current.focus()
+    }
+  }, [])
 
   const fieldErrors = fieldErrorsOf(error)
   const assignees = USER_IDS.filter((user) => {

@@ -10,6 +10,12 @@ export function DraftList () {
   const hasText = drafts.hasText()
   useEffect(() => hasText ? confirmUnload() : undefined, [hasText])
 
+  function handleDiscard (key: string, { title }: Draft): void {
+    if (confirm(`Discard this draft?\n${title}`)) {
+      drafts.discard(key)
+    }
+  }
+
   const listed = [...state.drafts].filter(([key, { text }]) => text && !state.forms.has(key))
   return (
     <ul className='drafts' aria-label='Drafts' aria-live='polite'>
@@ -18,7 +24,7 @@ export function DraftList () {
           <strong>{draft.title}</strong>
           <p className='prose'>{draft.text}</p>
           <small>{describeStatus(draft)}</small>
-          <button onClick={() => drafts.discard(key)}>Discard</button>
+          <button onClick={() => handleDiscard(key, draft)}>Discard</button>
         </li>
       ))}
     </ul>

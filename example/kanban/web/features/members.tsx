@@ -1,5 +1,6 @@
 import { useMutation } from '@tanstack/react-query'
-import { ROLES } from '../../shared/roles.ts'
+import { useState } from 'react'
+import { ROLES, type Role } from '../../shared/roles.ts'
 import { USER_IDS, USER_NAMES, type UserId } from '../../shared/users.ts'
 import type { Board } from '../connection.ts'
 import { useSession } from '../session.ts'
@@ -44,14 +45,14 @@ function MemberRow ({ board, user, canManage }: MemberRowProps) {
   const role = board.members.find((other) => other.user === user)?.role
   const isEditable = canManage && user !== self
 
-  function toggleMembership (): void {
-    if (role) {
-      save.reset()
-      remove.mutate(member)
-    } else {
-      remove.reset()
-      save.mutate({ ...member, role: 'viewer' })
-    }
+  function handleSave (chosen: Role): void {
+    remove.reset()
+    save.mutate({ ...member, role: chosen })
+  }
+
+  function handleRemove (): void {
+    save.reset()
+    remove.mutate(member)
   }
 
   return (
@@ -59,25 +60,48 @@ function MemberRow ({ board, user, canManage }: MemberRowProps) {
       <Avatar user={user} />
       <span className='member-name'>{name}{user === self && <small> (you)</small>}</span>
       {role && !isEditable && <span className='role'>{role}</span>}
-      {role && isEditable && (
-        <Select
-          aria-label={`Role of ${name}`}
-          options={ROLES}
-          value={role}
-          nameOf={capitalize}
-          onChange={(chosen) => save.mutate({ ...member, role: chosen })}
-        />
-      )}
       {isEditable && (
-        <button
-          className={role && 'quiet danger'}
-          aria-label={`${role ? 'Remove' : 'Add'} ${name}`}
-          onClick={toggleMembership}
-        >
-          {role ? 'Remove' : 'Add'}
-        </button>
+        <Controls key={role} name={name} role={role} onSave={handleSave} onRemove={handleRemove} />
       )}
       <SaveErrorNotice error={save.error ?? remove.error} />
     </li>
+  )
+}
+
+interface ControlsProps {
+  name: string
+  role: Role | undefined
+  onSave: (role: Role) => void
+  onRemove: () => void
+}
+
+/** Add and Remove each have their own place, so that a second press cannot undo the first. */
+function Controls ({ name, role, onSave, onRemove }: ControlsProps) {
+  // A select changes at each arrow key, so only the button saves.
+  const [chosen, setChosen] = useState(role ?? 'viewer')
+
+  return (
+    <div className='member-controls'>
+      <Select
+        aria-label={`Role of ${name}`}
+        options={ROLES}
+        value={chosen}
+        nameOf={capitalize}
+        onChange={setChosen}
+      />
+      {role === undefined && (
+        <button aria-label={`Add ${name}`} onClick={() => onSave(chosen)}>Add</button>
+      )}
+      {role && chosen !== role && (
+        <button className='primary' aria-label={`Save ${name}`} onClick={() => onSave(chosen)}>
+          Save
+        </button>
+      )}
+      {role && (
+        <button className='quiet danger' aria-label={`Remove ${name}`} onClick={onRemove}>
+          Remove
+        </button>
+      )}
+    </div>
   )
 }

@@ -22,7 +22,8 @@ export function Dialog ({ title, onClose, children }: DialogProps) {
   return (
     <dialog ref={ref} aria-labelledby={titleId} onCancel={onClose}>
       <header>
-        <h2 id={titleId}>{title}</h2>
+        {/* Takes the first focus from Close, which a second Enter would press. */}
+        <h2 id={titleId} tabIndex={-1}>{title}</h2>
         <button className='quiet square' aria-label='Close' onClick={onClose}>
           <Icon name='close' />
         </button>
