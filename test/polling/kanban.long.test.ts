@@ -55,6 +55,7 @@ void t.test('the kanban board without WebSockets', { skip, timeout: 200_000 }, a
       await startExample(suite, node.port, variables)
     }
     await ann.goOnline()
+    await ann.page.waitForSelector('.reset')
     await ann.shows(t, DONE, ['Choose a typeface', 'Set up the staging server'])
     await ann.card('Choose a typeface').getByLabel('Move to In progress').click()
     await ann.shows(t, DONE, ['Set up the staging server'])

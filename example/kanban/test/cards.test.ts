@@ -1,6 +1,7 @@
 import { MemoryNetwork } from 'fastify-websock/testing/engines'
 import t from 'tap'
 import type { Lease } from '../server/store/records.ts'
+import { DEMO_VERSION } from '../server/store/seed.ts'
 import { MAX_CARDS_PER_BOARD } from '../shared/limits.ts'
 import { BOARD, CARD, FIELDS, setUp } from './setup.ts'
 
@@ -20,8 +21,9 @@ void t.test('does not take a reused ref with other fields for a retry', async (t
   await bob.cards.create({ ...BOARD, fields: FIELDS }, { ref: 'new' })
   t.hasStrict(await bob.cards.create({ ...BOARD, fields: other }, { ref: 'new' }), other)
 
-  await bob.cards.update({ ...CARD, version: 1, fields: FIELDS }, { ref: 'edit' })
-  const edited = await bob.cards.update({ ...CARD, version: 2, fields: other }, { ref: 'edit' })
+  const edit = { ...CARD, version: DEMO_VERSION, fields: FIELDS }
+  const { version } = await bob.cards.update(edit, { ref: 'edit' })
+  const edited = await bob.cards.update({ ...CARD, version, fields: other }, { ref: 'edit' })
   t.hasStrict(edited, other)
 })
 
@@ -40,16 +42,31 @@ void t.test('reports each invalid field', async (t) => {
 
 void t.test('rejects a stale edit, and sends the current card', async (t) => {
   const { ann, bob } = await setUp(t)
-  const edit = { ...CARD, version: 1, fields: FIELDS }
+  const edit = { ...CARD, version: DEMO_VERSION, fields: FIELDS }
   const current = await ann.cards.update(edit)
 
   await t.rejects(bob.cards.update(edit), { code: 'CONFLICT', data: { current } })
-  t.equal((await bob.cards.update({ ...edit, version: current.version })).version, 3)
+  const replaced = await bob.cards.update({ ...edit, version: current.version })
+  t.equal(replaced.editedBy, 'bob')
+  t.not(replaced.version, current.version)
+})
+
+void t.test('rejects an edit of a version that a restart has lost', async (t) => {
+  const before = await setUp(t)
+  const after = await setUp(t)
+  const edit = { ...CARD, version: DEMO_VERSION, fields: FIELDS }
+  const { version } = await before.bob.cards.update(edit)
+  const current = await after.ann.cards.update(edit)
+
+  await t.rejects(after.bob.cards.update({ ...edit, version }), {
+    code: 'CONFLICT',
+    data: { current }
+  })
 })
 
 void t.test('a repeated edit succeeds, unless somebody has edited the card since', async (t) => {
   const { ann, bob } = await setUp(t)
-  const edit = { ...CARD, version: 1, fields: FIELDS }
+  const edit = { ...CARD, version: DEMO_VERSION, fields: FIELDS }
   const saved = await bob.cards.update(edit, { ref: 'form' })
   t.strictSame(await bob.cards.update(edit, { ref: 'form' }), saved)
   await t.rejects(ann.cards.update(edit, { ref: 'form' }), { code: 'CONFLICT' })
@@ -61,7 +78,7 @@ void t.test('a repeated edit succeeds, unless somebody has edited the card since
 void t.test('only the holder of its lock can edit or delete a card', async (t) => {
   const { store, ann, bob } = await setUp(t)
   await store.lockCard(CARD, { user: 'bob', tab: 'first' })
-  const edit = { ...CARD, version: 1, fields: FIELDS }
+  const edit = { ...CARD, version: DEMO_VERSION, fields: FIELDS }
 
   await t.rejects(ann.cards.update(edit), { code: 'CARD_LOCKED' })
   await t.rejects(ann.cards.delete(CARD), { code: 'CARD_LOCKED' })

@@ -13,7 +13,7 @@ void t.test('a role on one board does not reach the cards of another', async (t)
   const { dee } = await setUp(t)
   const card = { ...CARD, boardId: 'mobile' }
   const notFound = { code: 'CARD_NOT_FOUND' }
-  await t.rejects(dee.cards.update({ ...card, version: 1, fields: FIELDS }), notFound)
+  await t.rejects(dee.cards.update({ ...card, version: 'any', fields: FIELDS }), notFound)
   await t.rejects(dee.cards.move({ ...card, column: 'done' }), notFound)
   await t.rejects(dee.cards.delete(card), notFound)
   await t.rejects(dee.comments.add({ ...card, text: 'Hello' }), notFound)

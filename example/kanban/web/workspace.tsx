@@ -6,6 +6,7 @@ import { BoardPage } from './features/board.tsx'
 import { ConnectionStatus } from './features/connection-status.tsx'
 import { DraftList } from './features/draft-list.tsx'
 import { Overview } from './features/overview.tsx'
+import { ResetWatcher } from './features/reset.tsx'
 import { useSession } from './session.ts'
 import { Avatar } from './ui/avatar.tsx'
 import { describeError } from './ui/errors.tsx'
@@ -46,8 +47,10 @@ export function Workspace ({ onLogout }: { onLogout: () => void }) {
         <Avatar user={user} />
         <button className='quiet' onClick={onLogout}>Log out</button>
       </header>
-      <DraftList />
-      {renderPage()}
+      <ResetWatcher>
+        <DraftList />
+        {renderPage()}
+      </ResetWatcher>
     </>
   )
 }

@@ -14,6 +14,7 @@ const skip = skipWithout('chromium')
 const MARKUP = '<img src=x onerror=alert(1)>'
 const DONE = ['Choose a typeface', 'Set up the staging server']
 const STALE = ['Reconnecting. This board may be out of date.']
+const RESET = ['The server has restarted and reset the demo boards. What was saved before is lost.']
 
 const titlesIn = (column: string): string => `[data-column=${column}] .card-title`
 
@@ -200,7 +201,14 @@ void t.test('the kanban board', { skip, timeout: 280_000 }, async (t) => {
     await ann.closeDialog()
   })
 
-  await t.test('after a restart, shows the new state without a reload', async (t) => {
+  await t.test('after a restart, reports the reset and keeps a draft', async (t) => {
+    await ann.openCard('Checkout with saved cards')
+    await ann.edit('Checkout')
+    await ann.button('Save').click()
+    await ann.shows(t, 'dialog h2, .lock', ['Checkout'])
+    await ann.edit('Quick checkout')
+    await ann.shows(t, '.reset', [])
+
     t.equal(await server.stop(), 0)
     await ann.shows(t, '.board > .notice', STALE)
     await ann.shows(t, '.presence li, .move', [])
@@ -211,6 +219,16 @@ void t.test('the kanban board', { skip, timeout: 280_000 }, async (t) => {
       await tab.goOnline()
     }
     await ann.shows(t, '.card:has-text("After the tunnel")', [])
+    await ann.shows(t, 'dialog .reset', RESET)
+    await ann.button('Save').click()
+    await ann.shows(t, '.conflict > p', ['A restart of the server has reset this card to:'])
+    await ann.button('Replace with mine').click()
+    await bob.card('Quick checkout').waitFor()
+    await ann.closeDialog()
+
+    await bob.shows(t, '.reset p', RESET)
+    await bob.button('Dismiss').click()
+    await bob.shows(t, '.reset', [])
     await bob.card('Choose a typeface').getByLabel('Move to In progress').click()
     await ann.shows(t, titlesIn('done'), ['Set up the staging server'])
     await ann.shows(t, '.presence li', ['AO', 'BL'])

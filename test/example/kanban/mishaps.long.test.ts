@@ -91,7 +91,7 @@ void t.test('the kanban board', { skip, timeout: 280_000 }, async (t) => {
       await button.press('Enter')
       await opposite.waitFor()
       await keyboard.press('Enter')
-      await ann.shows(t, '.members li:focus .member-name', ['Cy Tanaka'])
+      await ann.shows(t, '.members li:focus .avatar', ['CT'])
     }
     for (const width of [360, 1280]) {
       await ann.page.setViewportSize({ width, height: 720 })
@@ -143,7 +143,7 @@ void t.test('the kanban board', { skip, timeout: 280_000 }, async (t) => {
     await ann.shows(t, '.card .lock', [])
     await deleteAsAnn('Redirect the old blog addresses')
     await bob.goOnline()
-    await bob.shows(t, '.board > .notice p', ['The card has been deleted.'])
+    await bob.shows(t, '.board > .notice p', ['The card no longer exists.'])
     await bob.shows(t, DRAFTS, [
       'Changes to “Redirect the old blog addresses”', 'Redirect everything', 'Not saved',
       'Comment on “Redirect the old blog addresses”', 'Nearly done', 'This card does not exist'

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { onBoard } from '../procedure.ts'
-import { Card, CardFields, Column, OnBoard, OnCard } from '../schemas.ts'
+import { Card, CardFields, Column, Id, OnBoard, OnCard } from '../schemas.ts'
 import { broadcastCard, changesOf, commentsOf, refetchCounts } from '../topics.ts'
 
 export const cards = {
@@ -23,14 +23,14 @@ export const cards = {
    */
   update: onBoard('editor').mutation({
     description: 'Changes the fields of a card, unless someone else has edited it meanwhile.',
-    input: OnCard.extend({ version: z.int().positive(), fields: CardFields }),
+    input: OnCard.extend({ version: Id, fields: CardFields }),
     output: Card,
     errors: { CONFLICT: z.object({ current: Card }) },
     async handler ({ version, fields, ...address }, { state, server, ref, error }) {
       const edit = { user: state.user, ref, version }
       const { isSaved, card } = await server.store.updateCard(address, fields, edit)
       if (!isSaved) {
-        const message = 'Somebody has saved another version of this card'
+        const message = 'The card is no longer at this version'
         throw error('CONFLICT', { current: card }, { statusCode: 409, message })
       }
       broadcastCard(server, card)

@@ -90,7 +90,7 @@ function BoardView ({ board, isLive }: { board: Board, isLive: boolean }) {
       )}
       {openCardId && !openCard && (
         <div className='notice wait with-action'>
-          <p role='status'>The card has been deleted.</p>
+          <p role='status'>The card no longer exists.</p>
           <button onClick={closeCard}>Dismiss</button>
         </div>
       )}

@@ -9,6 +9,7 @@ import { SaveErrorNotice } from '../ui/errors.tsx'
 import { DueDate, Label, LockHolder } from './card-badges.tsx'
 import { CardEditor } from './card-editor.tsx'
 import { Comments } from './comments.tsx'
+import { ResetNotice } from './reset.tsx'
 
 interface CardDialogProps {
   board: Board
@@ -50,6 +51,7 @@ export function CardDialog ({ board, card, canEdit, onClose }: CardDialogProps) 
 
   return (
     <Dialog title={card.title} onClose={onClose}>
+      <ResetNotice />
       <div className='stack'>
         {isEditing
           ? <CardEditor board={board} card={card} onDone={() => setIsEditing(false)} />

@@ -1,7 +1,7 @@
 import { isDeclaredError } from 'fastify-websock/client'
 import { useJoin } from 'fastify-websock/react'
 import { useState } from 'react'
-import { USER_NAMES } from '../../shared/users.ts'
+import { USER_NAMES, type UserId } from '../../shared/users.ts'
 import type { Board, Card, CardFields } from '../connection.ts'
 import { randomId } from '../random-id.ts'
 import { useSession } from '../session.ts'
@@ -92,9 +92,10 @@ interface ConflictProps {
 
 /** Has a button of its own, so that a second press on Save replaces nothing. */
 function Conflict ({ current, canReplace, onReplace }: ConflictProps) {
+  const { user } = useSession()
   return (
     <div className='notice wait conflict' role='alert'>
-      <p>{USER_NAMES[current.editedBy]} saved another version while you were editing:</p>
+      <p>{describeConflict(current, user)}</p>
       <blockquote>
         <strong>{current.title}</strong>
         <p className='prose'>{current.description}</p>
@@ -107,4 +108,14 @@ function Conflict ({ current, canReplace, onReplace }: ConflictProps) {
       <button type='button' disabled={!canReplace} onClick={onReplace}>Replace with mine</button>
     </div>
   )
+}
+
+function describeConflict ({ editedBy }: Card, user: UserId): string {
+  // Only a reset leads from an edited card back to one that nobody has edited.
+  if (editedBy === null) {
+    return 'A restart of the server has reset this card to:'
+  }
+  return editedBy === user
+    ? 'You have saved another version since you began this draft:'
+    : `${USER_NAMES[editedBy]} saved another version while you were editing:`
 }

@@ -8,6 +8,7 @@ import { Avatar } from '../ui/avatar.tsx'
 import { Dialog } from '../ui/dialog.tsx'
 import { SaveErrorNotice } from '../ui/errors.tsx'
 import { capitalize, Select } from '../ui/select.tsx'
+import { ResetNotice } from './reset.tsx'
 
 interface MembersDialogProps {
   board: Board
@@ -20,6 +21,7 @@ export function MembersDialog ({ board, canManage, onClose }: MembersDialogProps
   const users = canManage ? USER_IDS : board.members.map(({ user }) => user).toSorted()
   return (
     <Dialog title='Members' onClose={onClose}>
+      <ResetNotice />
       <ul className='members'>
         {users.map((user) => (
           <MemberRow key={user} board={board} user={user} canManage={canManage} />
@@ -58,7 +60,11 @@ function MemberRow ({ board, user, canManage }: MemberRowProps) {
   return (
     <li>
       <Avatar user={user} />
-      <span className='member-name'>{name}{user === self && <small> (you)</small>}</span>
+      <span className='member-name'>
+        {name}
+        {user === self && <small> (you)</small>}
+        {role === undefined && <small> (not a member)</small>}
+      </span>
       {role && !isEditable && <span className='role'>{role}</span>}
       {isEditable && (
         <Controls key={role} name={name} role={role} onSave={handleSave} onRemove={handleRemove} />
