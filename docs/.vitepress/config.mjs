@@ -33,7 +33,7 @@ export default defineConfig({
     search: { provider: 'local' },
     nav: [
       { text: 'Quick start', link: '/getting-started/quick-start' },
-      { text: 'Guides', link: '/guides/handlers' },
+      { text: 'Production app', link: '/getting-started/tutorial' },
       { text: 'API', link: '/reference/server-api' },
       { text: 'All pages', link: '/pages' }
     ],

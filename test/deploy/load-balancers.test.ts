@@ -19,6 +19,6 @@ void t.test('a session is saved with the header for Traefik, and not with wss', 
 })
 
 void t.test('the probe for Kubernetes waits for a slow pod', async (t) => {
-  const { spec } = parse(findCodeBlock('docs/deployment/graceful-shutdown.md', 'readinessProbe'))
+  const { spec } = parse(findCodeBlock('example/recipes/supervisors.md', 'readinessProbe'))
   t.equal(spec.containers[0].readinessProbe.timeoutSeconds, 10)
 })

@@ -101,7 +101,7 @@ function valueOf (words: string): unknown {
 }
 
 void t.test('the grace period for Kubernetes covers the longest app.close()', async (t) => {
-  const page = readPage('docs/deployment/graceful-shutdown.md')
+  const page = readPage('example/recipes/supervisors.md')
   const [, manifest = ''] = /```yaml\n([^]*?)```/.exec(page) ?? []
   const { spec } = parse(manifest) as { spec: { terminationGracePeriodSeconds: number } }
   const [, drainMs] = DRAIN_OPTIONS.timeoutMs

@@ -1,4 +1,4 @@
-// Runs the component test of docs/guides/testing.md with Vitest and jsdom.
+// Runs the component test of example/recipes/component-tests.md with Vitest and jsdom.
 import { execFile } from 'node:child_process'
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -7,7 +7,7 @@ import t from 'tap'
 import { namedBlocksOf, readPage, ROOT } from '../helpers/manual/pages.ts'
 
 void t.test('the component test of the guide passes, and fails without a broadcast', async (t) => {
-  const { text } = namedBlocksOf(readPage('docs/guides/testing.md'))
+  const { text } = namedBlocksOf(readPage('example/recipes/component-tests.md'))
     .find(({ name }) => name === 'headline.test.tsx')!
   const folder = await mkdtemp(join(ROOT, 'test/fixtures/runner-'))
   t.teardown(() => rm(folder, { recursive: true }))

@@ -1,4 +1,4 @@
-// Runs the examples and the advice of the two testing pages with each runner that they name.
+// Runs the examples and the advice of the testing pages with each runner that they name.
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { copyFile, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises'
@@ -11,7 +11,7 @@ import { readPage, ROOT } from '../helpers/manual/pages.ts'
 import { runNpm } from '../helpers/npm.ts'
 
 const JEST_VERSION = '30.5.2'
-const GUIDE = readPage('docs/guides/testing.md')
+const GUIDE = readPage('docs/guides/testing.md') + readPage('docs/guides/unit-testing.md')
 const REFERENCE = readPage('docs/reference/testing-api.md')
 const MISSED = /no message with the event never within 3000 ms[^]*← {"event":"said","from":"bob"/
 
@@ -112,7 +112,7 @@ function buildSuite ({ name, tick, setDate }: Runner): string {
   assert.ok(row !== undefined && REFERENCE.includes(`\`${tick}\``))
   assert.ok(GUIDE.includes(`\`${setDate}\``), `the guide does not name ${setDate}`)
   const [, install, , restore] = row.split('`')
-  const integration = blockOf(GUIDE, 'Integration tests with `connect`')
+  const integration = blockOf(GUIDE, 'Typed messages')
     .replace(/^(test\(.*|}\))$/gm, '')
     .replace('t.after(', 'cleanups.push(')
   const examples = Object.entries({

@@ -42,7 +42,7 @@ function watchLink (app: App) {
   }
 }
 
-for (const page of ['docs/deployment/security.md', 'docs/deployment/graceful-shutdown.md']) {
+for (const page of ['docs/deployment/security.md', 'docs/deployment/rolling-deploys.md']) {
   test(`a backlog needs one connection with the options of ${page}`, async (t, clock) => {
     const websock = optionsOf(page)
     t.ok(Object.keys(websock).length > 0)

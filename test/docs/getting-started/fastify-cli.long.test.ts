@@ -51,7 +51,7 @@ const FILES = {
 
 void t.test('an app that fastify-cli starts', async (t) => {
   const project = await createProject(t)
-  const page = readPage('docs/deployment/graceful-shutdown.md')
+  const page = readPage('example/recipes/supervisors.md')
   const [, graceOption] = /^\| fastify-cli \| 500 ms \| `(.+)` \|$/m.exec(page)!
 
   /** Starts the app, and a job on one connection. */

@@ -33,6 +33,15 @@ void t.test('the hook and the query schema reject the upgrade', async (t) => {
   t.equal((await refused(url('/timer/ann?start=soon'))).status, 400)
 })
 
+void t.test('the quick start has the same app, client and output', async (t) => {
+  const quickStart = 'docs/getting-started/quick-start.md'
+  const app = findCodeBlock(quickStart, '[app.mts]').replace('export const app', 'const app')
+  t.equal(`${app}\nawait app.listen({ port: 3001 })\n`, findCodeBlock('README.md', '[server.mts]'))
+  for (const marker of ['[client.mjs]', '```text']) {
+    t.equal(findCodeBlock(quickStart, marker), findCodeBlock('README.md', marker))
+  }
+})
+
 function startStopwatch (t: Teardown) {
   const server = findCodeBlock('README.md', '[server.mts]')
   const route = server.slice(server.indexOf('app.get('), server.indexOf('await app.listen'))

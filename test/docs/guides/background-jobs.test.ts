@@ -258,7 +258,7 @@ async function startChecking (t: Test, listen: Listen, options: WebsocketOptions
   }
   const printed = await loadHandler('/account', {
     isActive: (cookie: string) => session.isActive(cookie)
-  })
+  }, 'example/recipes/session-check.md')
   const handled: string[] = []
   const websocketHandler: Handler = {
     init (args, ws) {

@@ -7,13 +7,13 @@ export const PAGE = 'docs/guides/background-jobs.md'
 export const TIMERS = { 'node:timers/promises': { setTimeout: delay } }
 
 /** Returns the printed handler of a route. `scope` has the names that its block declares. */
-export async function loadHandler (path: string, scope: object = {}): Promise<Handler> {
+export async function loadHandler (path: string, scope = {}, page = PAGE): Promise<Handler> {
   const handlers = new Map<string, Handler>()
   const app = {
     get: (url: string, route: { websocketHandler: Handler }) =>
       handlers.set(url, route.websocketHandler)
   }
-  await runBlockWithImports(PAGE, path, { app, ...scope }, TIMERS)
+  await runBlockWithImports(page, path, { app, ...scope }, TIMERS)
   return handlers.get(path)!
 }
 

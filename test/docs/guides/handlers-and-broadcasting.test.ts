@@ -1,4 +1,4 @@
-// Runs the routes of the guides "Handlers and state" and "Broadcasting".
+// Runs the routes of the guides "Timers and background tasks" and "Broadcasting".
 import t from 'tap'
 import { Type } from 'typebox'
 import { connect, type Client } from '../../helpers/client.ts'
@@ -8,6 +8,8 @@ import { connectManually } from '../../helpers/manual-link.ts'
 import { text } from '../../helpers/raw.ts'
 import { startRoute, startServer, type Teardown } from '../../helpers/server.ts'
 import { until } from '../../helpers/until.ts'
+
+const verify = () => ({ sub: 'ann', exp: Infinity })
 
 test('the quiz sends the remaining time, and a goodbye after a minute', async (t, clock) => {
   const { client, saved, logs } = await startQuiz(t)
@@ -52,8 +54,9 @@ test('the quiz has saved its answers when the server shuts down', async (t) => {
 })
 
 test('the quiz reports an answer that it cannot save', async (t) => {
-  const { url, logs } = await startBlock(t, 'guides/handlers', '/quiz', {
-    saveAnswer: () => Promise.reject(new Error('the database is unavailable'))
+  const { url, logs } = await startBlock(t, 'guides/background-jobs', '/quiz', {
+    verify,
+    appendFile: () => Promise.reject(new Error('the database is unavailable'))
   })
   const client = await connect(t, url('/quiz'))
   client.send({ answer: 'Paris' })
@@ -161,8 +164,9 @@ test('the shared timer survives an invalid message, and stops with the app', asy
 
 async function startQuiz (t: Teardown) {
   const saved: string[] = []
-  const server = await startBlock(t, 'guides/handlers', '/quiz', {
-    saveAnswer: async (answer: string) => { saved.push(answer) },
+  const server = await startBlock(t, 'guides/background-jobs', '/quiz', {
+    verify,
+    appendFile: async (_file: string, line: string) => { saved.push(JSON.parse(line).answer) },
     Date: FROZEN_DATE
   })
   return { ...server, client: await connect(t, server.url('/quiz')), saved }

@@ -1,4 +1,4 @@
-// Runs the advice of the guide "Hooks and origin checks".
+// Runs the advice of the page "Hooks and the upgrade request".
 import jwt from '@fastify/jwt'
 import t, { type Test } from 'tap'
 import websock from '../../../src/index.ts'
@@ -11,7 +11,7 @@ import { until } from '../../helpers/until.ts'
 
 interface Claims { sub: string, exp: number }
 
-const GUIDE = 'docs/guides/hooks-and-origin.md'
+const GUIDE = 'docs/reference/hooks.md'
 const ON_SEND = findCodeBlock(GUIDE, 'onSend')
 const ORIGINS = findCodeBlock(GUIDE, 'checkOrigin')
 

@@ -24,7 +24,7 @@ async function verdictOn (t: Test, url: string, message: unknown) {
 
 void t.test("the advised onRoute hook adds a check, and keeps the route's own", async (t) => {
   const advice = 'route.onRequest = [route.onRequest ?? [], authenticate].flat()'
-  t.ok(readPage('docs/guides/hooks-and-origin.md').includes(advice))
+  t.ok(readPage('docs/reference/hooks.md').includes(advice))
   const { url } = await startServer(t, (app) => {
     app.addHook('onRoute', (route) => {
       if ((route.schema as { hide?: boolean } | undefined)?.hide === true) return
