@@ -5,6 +5,8 @@ import type { Handlers, Session } from './session.ts'
 import { subscribeAll } from './subscribe-all.ts'
 import { topics } from './topics.ts'
 
+const MAX_ID_LENGTH = 64
+
 export const channels: Handlers<'channels/subscribe' | 'channels/unsubscribe' | 'channels/send'> = {
   async 'channels/subscribe' (request, session, ws) {
     const { payload: { channel } } = request
@@ -45,7 +47,10 @@ export const channels: Handlers<'channels/subscribe' | 'channels/unsubscribe' | 
     const payload = { channel, game, name: withoutTags(name), message: withoutTags(message) }
     ws.publish(topics.channel(channel), { event: 'channels/broadcast', payload, notTo: game })
     const hadMarkup = payload.message !== message
-    ws.publish(topics.pages, { event: 'talk', ...payload, at: Date.now(), hadMarkup })
+    // A page recognizes its own message by this id.
+    const { ref } = request
+    const id = typeof ref === 'string' && ref.length <= MAX_ID_LENGTH ? { id: ref } : {}
+    ws.publish(topics.pages, { event: 'talk', ...payload, ...id, at: Date.now(), hadMarkup })
     return confirm(request, session, ws)
   }
 }

@@ -12,6 +12,7 @@ const TalkSchema = Type.Object(
     event: Type.Literal('talk'),
     ...OnChannel.properties,
     at: Type.Integer(),
+    id: Type.Optional(Type.String({ description: 'The `ref` of its request, if a short string' })),
     hadMarkup: Type.Optional(Type.Boolean({ description: 'Tags were removed from the message' }))
   },
   { title: 'A message on a channel' }
@@ -30,7 +31,8 @@ const ToPageSchema = Type.Union([
     { event: Type.Literal('online'), games: Type.Array(Game) },
     { title: 'New and changed games' }
   ),
-  Type.Object({ event: Type.Literal('offline'), games: Names }, { title: 'Games that left' })
+  Type.Object({ event: Type.Literal('offline'), games: Names }, { title: 'Games that left' }),
+  Type.Object({ event: Type.Literal('gap') }, { title: 'Messages may have been missed' })
 ])
 type ToPage = Static<typeof ToPageSchema>
 
@@ -54,7 +56,7 @@ export const watch: FastifyPluginAsyncTypebox<{ network: Network }> = async (app
       // Never called: every message fails the schema, and closes the connection with 1008.
       handleIn () {},
       // Keeps the page connected after a broker outage. The next refresh updates its games.
-      handleGap () {},
+      handleGap: (_gap, _shown, ws) => ws.push({ event: 'gap' }),
       handleInfo (info, shown, ws) {
         if (info.event === 'refresh') return ws.push(diff(shown, network, network.games))
         // A new game must appear before its first chat message.

@@ -42,6 +42,18 @@ for (const [name, { file, options = {}, path }] of Object.entries(EXAMPLES)) {
   })
 }
 
+void t.test('the page of Gossip is notified that it may have missed messages', async (t) => {
+  const network = createNetwork()
+  const websock = { engine: network.createEngine() }
+  const { app } = await buildPluginApp(t, 'gossip/gossip', { options: { games: [] }, websock })
+  const page = await connect(t, (await listen(app)).url('/ws/gossip'))
+  await until(() => app.websock.ready())
+
+  network.goDown()
+  network.goUp()
+  t.strictSame(await page.nextJson(), { event: 'gap' })
+})
+
 async function createGame (app: App): Promise<string> {
   const response = await app.inject().post('/games').body({ x: 'ann', o: 'bob' })
   return `/games/${response.json().id}?name=ann`

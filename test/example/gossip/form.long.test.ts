@@ -17,14 +17,16 @@ const BREAK_FEED = `
   }
 `
 
-void t.test('the form sends once the page has reconnected', { skip }, async (t) => {
+void t.test('the page marks an outage, and sends once it has reconnected', { skip }, async (t) => {
   const { page, outage } = await openWithOutage(t, '/gossip')
   await deliver(page, 'before')
   await outage.begin()
   await outage.prolong()
   await outage.end()
   await deliver(page, 'after')
-  t.strictSame(await messagesOf(page), ['before', 'after'])
+  t.strictSame(await page.locator('#talk :is(.text, .note)').allTextContents(), [
+    'before', 'some messages may be missing here', 'after'
+  ])
 })
 
 void t.test('the first message of a game survives a long outage', { skip }, async (t) => {
@@ -36,6 +38,8 @@ void t.test('the first message of a game survives a long outage', { skip }, asyn
   await outage.prolong()
   await outage.end()
   t.equal(await outcomeOf(page), '')
+  await deliver(page, 'after')
+  t.strictSame(await messagesOf(page), ['during', 'after'])
 })
 
 void t.test('the page shows a message sent before its feed is back', { skip }, async (t) => {
@@ -53,18 +57,15 @@ void t.test('the page shows a message sent before its feed is back', { skip }, a
   t.strictSame(await messagesOf(page), ['during', 'after'])
 })
 
-void t.test('the form waits 15 s for its feed, and then sends without it', { skip }, async (t) => {
+void t.test('the page shows its own message while its feed is offline', { skip }, async (t) => {
   const { page } = await openWithOutage(t, '/gossip')
   await page.addInitScript(BREAK_FEED)
   await page.reload()
   const sent = recordSentMessages(page)
-  await submit(page, 'unseen')
-  await page.clock.fastForward(14_999)
-  await until(() => isDisconnected(page))
-  t.strictSame([await page.innerText('#outcome'), sent], ['sending …', []])
-  await page.clock.fastForward(1)
+  await submit(page, 'mine')
   t.equal(await outcomeOf(page), '')
-  t.strictSame(sent, ['unseen'])
+  t.strictSame([sent, await messagesOf(page)], [['mine'], ['mine']])
+  t.match(await page.getAttribute('#games', 'data-empty'), /^Unknown/)
 })
 
 void t.test('a second Enter does not send the message again', { skip }, async (t) => {

@@ -51,24 +51,28 @@ void t.test('the page shows the games', { ...options }, async (t) => {
 void t.test('a visitor can send messages as a demo game', { ...options }, async (t) => {
   const server = await startExample(t)
   const { page, problems } = await openPage(t, server.http('/gossip'))
-  await page.waitForSelector('#state[data-state=open]')
+  const { page: witness } = await openPage(t, server.http('/gossip'))
+  for (const one of [page, witness]) await one.waitForSelector('#state[data-state=open]')
   const say = async (game: string, player: string, text: string): Promise<void> => {
     await page.selectOption('#game', game)
     await page.fill('#player', player)
     await page.fill('#text', text)
     await page.press('#text', 'Enter')
-    await page.waitForSelector(
-      `#talk .message:has(.nick:text("${player}@${game}")):has(.tag:text("gossip")) ` +
-      `>> text="${text}"`
-    )
-    // No wait: the page gets the player before the message.
-    t.equal(await page.locator(`#games .game[data-game=${game}] .here li`).count(), 1)
+    for (const one of [page, witness]) {
+      await one.waitForSelector(
+        `#talk .message:has(.nick:text("${player}@${game}")):has(.tag:text("gossip")) ` +
+        `>> text="${text}"`
+      )
+    }
+    // No wait: the feed sends the player before the message.
+    t.equal(await witness.locator(`#games .game[data-game=${game}] .here li`).count(), 1)
     // The confirmation, which clears the form, arrives on another socket.
     await page.waitForSelector('#outcome:empty', { state: 'attached' })
   }
   await say('Brume', 'Vic', 'hello')
   await say('Ardent', 'Ann', 'hi')
   await say('Brume', 'Vic', 'and again')
+  t.strictSame(await page.locator('#talk .text').allTextContents(), ['hello', 'hi', 'and again'])
   t.equal(await page.inputValue('#text'), '')
   await page.fill('#channel', 'all')
   await page.fill('#text', 'nowhere')
