@@ -8,6 +8,7 @@ const messages = document.querySelector('#messages')
 const pending = document.querySelector('#waiting')
 const textField = document.querySelector('#text')
 const offlineButton = document.querySelector('#cut')
+const reconnectButton = document.querySelector('#reconnect')
 
 const query = new URLSearchParams(location.search)
 const room = query.get('room')?.trim() || 'lobby'
@@ -46,7 +47,7 @@ function start () {
   textField.value = query.get('text')?.slice(0, textField.maxLength) ?? ''
   document.querySelector('#title').textContent = me
   document.querySelector('#talk').hidden = false
-  offlineButton.hidden = false
+  document.querySelector('#network').hidden = false
 }
 
 function watchMessages (api) {
@@ -82,15 +83,25 @@ function watchPresence (api) {
   })
 }
 
-/** Returns a WebSocket class that the button takes offline, to simulate a network failure. */
+/** Returns a WebSocket class that the buttons take offline, to simulate a network failure. */
 function createSwitchableSocket (onOnline) {
   let isOffline = false
   let socket
+  const setOffline = (value) => {
+    isOffline = value
+    offlineButton.disabled = isOffline
+    reconnectButton.disabled = !isOffline
+  }
+  // Firefox restores `disabled` after a reload.
+  setOffline(false)
+  // Two buttons, because a second click or Enter on a toggle would undo the first.
   offlineButton.addEventListener('click', () => {
-    isOffline = !isOffline
-    offlineButton.textContent = isOffline ? 'Reconnect' : 'Go offline'
-    if (isOffline) socket?.close()
-    else onOnline()
+    setOffline(true)
+    socket?.close()
+  })
+  reconnectButton.addEventListener('click', () => {
+    setOffline(false)
+    onOnline()
   })
   return class extends WebSocket {
     constructor (...args) {

@@ -4,13 +4,18 @@ import t, { type Test } from 'tap'
 import { openPage, skipWithout } from '../helpers/browser.ts'
 import { startExample } from '../helpers/example.ts'
 import { startProxy } from '../helpers/proxy.ts'
-import { untilAnswered } from '../helpers/until.ts'
-import { doubleClick } from './double-click.ts'
+import { until, untilAnswered } from '../helpers/until.ts'
+import { doubleClick, pressEnterTwice } from './double-click.ts'
 import { joinAs } from './gossip/server.ts'
 import { openWithOutage } from './server-restart.ts'
 
 const skip = skipWithout('chromium')
 const example = startExample(t)
+
+/** Runs in the page, and makes the server respond to each upgrade with 404. */
+const REJECT_UPGRADES = `window.WebSocket = class extends WebSocket {
+  constructor (url) { super(String(url).replace('/ws/', '/missing/')) }
+}`
 
 void t.test('each page is found with a trailing slash, and the manual at /read', async (t) => {
   const server = await example
@@ -63,18 +68,43 @@ void t.test('a page says what is wrong with its address, and can recover', { ski
 
 void t.test('a page tells a rejected connection from an outage', { skip }, async (t) => {
   const { page } = await openPage(t, 'about:blank')
-  await page.addInitScript(`window.WebSocket = class extends WebSocket {
-    constructor (url) { super(String(url).replace('/ws/', '/missing/')) }
-  }`)
+  await page.addInitScript(REJECT_UPGRADES)
   await page.goto((await example).http('/gossip'))
   await shows(t, page, '#state', ['offline: the server responds, but rejects the connection'])
 })
 
-void t.test('a double click on "Go offline" leaves the chat offline', { skip }, async (t) => {
+void t.test('a second click or Enter does not undo "Go offline" or "Reconnect"', {
+  skip
+}, async (t) => {
   const { page } = await openPage(t, (await example).http('/chat?nick=ann'))
   await page.waitForSelector('#state[data-state=open]')
-  await doubleClick(page.locator('#cut'), () => shows(t, page, '#state', ['offline']))
-  t.equal(await page.textContent('#cut'), 'Reconnect')
+  const enabled = page.locator('.bar button:enabled')
+  for (const repeat of [doubleClick, pressEnterTwice]) {
+    await repeat(enabled, () => shows(t, page, '#state', ['offline']))
+    t.equal(await enabled.textContent(), 'Reconnect', repeat.name)
+    await repeat(enabled, () => shows(t, page, '#state', ['connected']))
+    t.equal(await enabled.textContent(), 'Go offline', repeat.name)
+  }
+})
+
+void t.test('a page does not blame the server for one failed attempt', { skip }, async (t) => {
+  const { page } = await openPage(t, 'about:blank')
+  await page.clock.install({ time: 0 })
+  await page.clock.pauseAt(Date.now())
+  // As if the server had started between the attempt and the page's HTTP request.
+  await page.addInitScript(`
+    ${REJECT_UPGRADES}
+    window.fetch = async () => {
+      window.hasProbed = true
+      return { ok: true }
+    }
+  `)
+  await page.goto((await example).http('/connection-timer'))
+  await until(() => page.evaluate('window.hasProbed'))
+  t.equal(await page.textContent('#state'), 'offline')
+
+  await page.click('#request')
+  t.match(await page.textContent('#log'), /request_timer \(queued\)$/, 'nor shows it as sent')
 })
 
 void t.test('each tab keeps its own LLM response, and a new one shows the last', {

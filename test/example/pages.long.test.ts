@@ -69,7 +69,7 @@ void t.test('the start page replays what Bob missed while he was offline', { ski
   await bob.locator('#send').click()
   await ann.locator('#messages >> text="Bob, are you there?"').waitFor()
   t.strictSame([await texts('#messages'), await texts('#waiting')], [[], ['I was in a tunnel.']])
-  await bob.locator('#cut').click()
+  await bob.locator('#reconnect').click()
   await ann.locator('#messages >> text="I was in a tunnel."').waitFor()
   await bob.locator('#waiting:empty').waitFor({ state: 'attached' })
   t.strictSame(await texts('#messages'), ['Bob, are you there?', 'I was in a tunnel.'])
