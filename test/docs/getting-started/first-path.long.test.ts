@@ -11,7 +11,6 @@ import { openPage, skipWithout } from '../../helpers/browser.ts'
 import { refused } from '../../helpers/client.ts'
 import { findCodeBlock, linksOf, readPage } from '../../helpers/manual/pages.ts'
 import { watchOutput } from '../../helpers/output.ts'
-import { openUnusedSocket } from '../../helpers/tcp.ts'
 import { until } from '../../helpers/until.ts'
 import { createProject } from './project.ts'
 
@@ -153,7 +152,6 @@ void t.test('testing', async (t) => {
 
 void t.test('a shutdown by signal loses no sent message', async (t) => {
   const server = await serve(t, HOOKS, WITH_SECRET)
-  await openUnusedSocket(t, server.port)
   const quiz = await open(t, server.url('/quiz'), 'ann', await signToken('ann', '1h'))
   const answers = Array.from({ length: 300 }, (_, index) => `answer ${index}`)
   for (const answer of answers) quiz.send({ answer })
