@@ -185,8 +185,10 @@ void t.test('the kanban board', { skip, timeout: 280_000 }, async (t) => {
   await t.test('takes the lock of a demoted member, and the board of a removed one', async (t) => {
     await bob.edit('Too late')
     await ann.button('Members').click()
-    await ann.page.getByLabel('Role of Bob').selectOption('viewer')
-    await ann.button('Save Bob Lindqvist').click()
+    await ann.withoutTimeouts(async () => {
+      await ann.page.getByLabel('Role of Bob').selectOption('viewer')
+      await ann.button('Save Bob Lindqvist').click()
+    })
     await bob.shows(t, 'dialog [role=alert]', ['An admin has changed your role'])
     await ann.shows(t, '.card .lock', [])
 

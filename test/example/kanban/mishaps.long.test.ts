@@ -87,33 +87,36 @@ void t.test('the kanban board', { skip, timeout: 280_000 }, async (t) => {
     const add = ann.button('Add Cy Tanaka')
     await ann.button('Members').click()
 
-    for (const [button, opposite] of [[remove, add], [add, remove]] as const) {
-      await button.press('Enter')
-      await opposite.waitFor()
-      await keyboard.press('Enter')
-      await ann.shows(t, '.members li:focus .avatar', ['CT'])
-    }
-    for (const width of [360, 1280]) {
-      await ann.page.setViewportSize({ width, height: 720 })
+    // A reconnect would remove the controls, and with them the focus.
+    await ann.withoutTimeouts(async () => {
       for (const [button, opposite] of [[remove, add], [add, remove]] as const) {
-        await button.click()
+        await button.press('Enter')
         await opposite.waitFor()
-        // Too late for a double click.
-        await mouse.down()
-        await mouse.up()
+        await keyboard.press('Enter')
+        await ann.shows(t, '.members li:focus .avatar', ['CT'])
       }
-    }
-    t.equal((await callsOf(ann, 'members.remove')).length, 3)
-    t.equal((await callsOf(ann, 'members.save')).length, 3)
+      for (const width of [360, 1280]) {
+        await ann.page.setViewportSize({ width, height: 720 })
+        for (const [button, opposite] of [[remove, add], [add, remove]] as const) {
+          await button.click()
+          await opposite.waitFor()
+          // Too late for a double click.
+          await mouse.down()
+          await mouse.up()
+        }
+      }
+      t.equal((await callsOf(ann, 'members.remove')).length, 3)
+      t.equal((await callsOf(ann, 'members.save')).length, 3)
 
-    ann.sent.length = 0
-    for (const key of ['ArrowDown', 'ArrowDown', 'ArrowUp']) {
-      await ann.page.getByLabel('Role of Cy').press(key)
-    }
-    t.strictSame(await callsOf(ann, 'members.save'), [])
+      ann.sent.length = 0
+      for (const key of ['ArrowDown', 'ArrowDown', 'ArrowUp']) {
+        await ann.page.getByLabel('Role of Cy').press(key)
+      }
+      t.strictSame(await callsOf(ann, 'members.save'), [])
 
-    await keyboard.press('Tab')
-    await keyboard.press('Enter')
+      await keyboard.press('Tab')
+      await keyboard.press('Enter')
+    })
     await bob.button('Members').click()
     await bob.shows(t, '.members li:has-text("Cy") .role', ['editor'])
   })

@@ -30,7 +30,7 @@ export const cards = {
       const edit = { user: state.user, ref, version }
       const { isSaved, card } = await server.store.updateCard(address, fields, edit)
       if (!isSaved) {
-        const message = 'The card is no longer at this version'
+        const message = 'The card has changed since this edit began'
         throw error('CONFLICT', { current: card }, { statusCode: 409, message })
       }
       broadcastCard(server, card)
