@@ -81,7 +81,8 @@ export async function testRules (t: Test, project: Project): Promise<void> {
 
   await t.test('rejects an id that its column cannot hold', async (t) => {
     const { api } = await openUser(t, project, 'ann', port)
-    await t.rejects(api.items.add({ listId: 2 ** 31, text: 'Tea' }), { statusCode: 400 })
+    const error = await t.rejects(api.items.add({ listId: 2 ** 31, text: 'Tea' }))
+    t.has(error, { statusCode: 400 })
   })
 
   await t.test('gives the last place in a list to one of two users', async (t) => {
