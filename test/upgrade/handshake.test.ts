@@ -252,6 +252,7 @@ void t.test('an offer of only unlisted subprotocols logs one warning per route',
   const warnings = logs.filter(({ level }) => level >= 40)
   t.strictSame(warnings.map(({ route }) => route), ['/none', '/other'])
   t.match(warnings[0]?.msg, /only subprotocols that this route does not list.*`subprotocols`/)
+  t.match(warnings[0]?.msg, "offer 'websock-user.NAME' and 'websock-token.TOKEN'")
   t.match(warnings[0]?.msg, "offer ['bearer', token] and list 'bearer'")
   t.notMatch(JSON.stringify(logs), 'secret-offer')
 })
