@@ -29,6 +29,6 @@ app.server.prependListener('request', (_request, reply) => reply.setHeader('conn
 await sleep(5000) // until the load balancer has noticed
 await app.websock.drain()
 app.server.close()
-setTimeout(() => app.server.closeAllConnections(), 10_000) // event streams and unused sockets
+setTimeout(() => app.server.closeAllConnections(), 10_000) // event streams and slow requests
 await app.close()
 process.exit(0)
