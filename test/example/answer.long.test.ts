@@ -44,11 +44,13 @@ void t.test('a question survives a reload, and another page can approve it', {
   t.strictSame(server.logs, [])
 })
 
+const askOnce: Model = async function * (_prompt, _signal, confirm) {
+  yield await confirm('Delete them?') ? 'Gone.' : 'Kept.'
+}
+
 /** Opens a page behind a proxy, and waits for the question. The page's clock is paused. */
-async function openQuestion (t: Test): Promise<{ page: Page, proxy: Proxy }> {
-  const server = await start(t, async function * (_prompt, _signal, confirm) {
-    yield await confirm('Delete them?') ? 'Gone.' : 'Kept.'
-  })
+async function openQuestion (t: Test, model = askOnce): Promise<{ page: Page, proxy: Proxy }> {
+  const server = await start(t, model)
   const proxy = await startProxy(t, server.port)
   const { page } = await openPage(t, 'about:blank')
   await page.clock.install({ time: 0 })
@@ -106,6 +108,45 @@ void t.test('the page says that a decision came too late', {
   await phone.waitForSelector('#state >> text=complete')
   await page.click('#confirm >> text=Deny')
   t.strictSame(await reconnect(page), ['Gone.', 'Allowed: your Deny came too late.'])
+})
+
+void t.test('the next question does not hide that a decision came too late', {
+  skip: skipWithout('chromium')
+}, async (t) => {
+  const { page, proxy } = await openQuestion(t, async function * (prompt, signal, confirm) {
+    yield * askOnce(prompt, signal, confirm)
+    await confirm('Empty the bin?')
+  })
+  proxy.cut()
+  await page.waitForSelector('#state >> text=offline')
+  const phone = await page.context().newPage()
+  await phone.goto(page.url())
+  await phone.click('#confirm >> text=Allow')
+  await phone.waitForSelector('#asked >> text=Empty the bin?')
+  await page.click('#confirm >> text=Deny')
+  await page.evaluate("dispatchEvent(new Event('online'))")
+  await page.waitForSelector('#asked >> text=Empty the bin?')
+  t.match(await page.textContent('#decision'), 'your Deny came too late')
+})
+
+void t.test('a decision does not carry over to a question that a restart repeats', {
+  skip: skipWithout('chromium')
+}, async (t) => {
+  const { page, proxy } = await openQuestion(t)
+  proxy.cut()
+  await page.waitForSelector('#state >> text=offline')
+  await page.press('#confirm >> text=Allow', 'Enter')
+  const restarted = await start(t, async function * (_prompt, _signal, confirm) {
+    yield await confirm('Delete all?') ? 'Gone.' : 'Kept.'
+  })
+  proxy.targetPort = restarted.port
+  await page.evaluate("dispatchEvent(new Event('online'))")
+  await page.waitForSelector('#asked >> text=Delete all?')
+  t.equal(await page.locator('#confirm :focus').count(), 0, 'a second Enter would allow it')
+
+  proxy.cut()
+  await page.waitForSelector('#state >> text=offline')
+  t.equal(await page.textContent('#decision'), '')
 })
 
 void t.test('a finished response has its text while the page draws no frames', {
