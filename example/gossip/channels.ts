@@ -5,7 +5,8 @@ import type { Handlers, Session } from './session.ts'
 import { subscribeAll } from './subscribe-all.ts'
 import { topics } from './topics.ts'
 
-const MAX_ID_LENGTH = 64
+/** A page recognizes its own message by such a `ref`. Any other is private to its game. */
+const PAGE_REF = /^page:[\d-]{1,64}$/
 
 export const channels: Handlers<'channels/subscribe' | 'channels/unsubscribe' | 'channels/send'> = {
   async 'channels/subscribe' (request, session, ws) {
@@ -47,9 +48,8 @@ export const channels: Handlers<'channels/subscribe' | 'channels/unsubscribe' | 
     const payload = { channel, game, name: withoutTags(name), message: withoutTags(message) }
     ws.publish(topics.channel(channel), { event: 'channels/broadcast', payload, notTo: game })
     const hadMarkup = payload.message !== message
-    // A page recognizes its own message by this id.
     const { ref } = request
-    const id = typeof ref === 'string' && ref.length <= MAX_ID_LENGTH ? { id: ref } : {}
+    const id = typeof ref === 'string' && PAGE_REF.test(ref) ? { id: ref } : {}
     ws.publish(topics.pages, { event: 'talk', ...payload, ...id, at: Date.now(), hadMarkup })
     return confirm(request, session, ws)
   }

@@ -12,7 +12,7 @@ const TalkSchema = Type.Object(
     event: Type.Literal('talk'),
     ...OnChannel.properties,
     at: Type.Integer(),
-    id: Type.Optional(Type.String({ description: 'The `ref` of its request, if a short string' })),
+    id: Type.Optional(Type.String({ description: 'The `ref` of its request, if a page sent it' })),
     hadMarkup: Type.Optional(Type.Boolean({ description: 'Tags were removed from the message' }))
   },
   { title: 'A message on a channel' }

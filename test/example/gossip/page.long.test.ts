@@ -1,6 +1,6 @@
 import t from 'tap'
 import { openPage, skipWithout } from '../../helpers/browser.ts'
-import { connect } from '../../helpers/client.ts'
+import { connect, type Client } from '../../helpers/client.ts'
 import { startExample } from '../../helpers/example.ts'
 import { authentication, joinAs, makeGame, startGossip, writeGames } from './server.ts'
 
@@ -53,6 +53,7 @@ void t.test('a visitor can send messages as a demo game', { ...options }, async 
   const { page, problems } = await openPage(t, server.http('/gossip'))
   const { page: witness } = await openPage(t, server.http('/gossip'))
   for (const one of [page, witness]) await one.waitForSelector('#state[data-state=open]')
+  const feed = await connect(t, server.ws('/ws/gossip'))
   const say = async (game: string, player: string, text: string): Promise<void> => {
     await page.selectOption('#game', game)
     await page.fill('#player', player)
@@ -74,6 +75,18 @@ void t.test('a visitor can send messages as a demo game', { ...options }, async 
   await say('Brume', 'Vic', 'and again')
   t.strictSame(await page.locator('#talk .text').allTextContents(), ['hello', 'hi', 'and again'])
   t.equal(await page.inputValue('#text'), '')
+
+  // Everybody can read the id of a page's message, so it must not hide a message that repeats it.
+  const { id } = await nextTalk(feed)
+  t.type(id, 'string')
+  const demoGames: any = await (await fetch(server.http('/gossip/demo-games'))).json()
+  const other = await joinAs(t, server.ws('/socket'), demoGames[0], { channels: ['gossip'] })
+  for (const [ref, message] of [[id, 'same id'], [undefined, 'last']]) {
+    other.send({ event: 'channels/send', ref, payload: { channel: 'gossip', message } })
+  }
+  await page.waitForSelector('#talk >> text="last"')
+  t.equal(await page.locator('#talk >> text="same id"').count(), 1)
+
   await page.fill('#channel', 'all')
   await page.fill('#text', 'nowhere')
   await page.click('#send')
@@ -104,6 +117,15 @@ void t.test('a page gets a game before its first message', async (t) => {
   }
 })
 
+void t.test('a page does not receive the ref of a game', async (t) => {
+  const server = await startGossip(t, { games: GAMES })
+  const feed = await connect(t, server.ws('/ws/gossip'))
+  const game = await joinAs(t, server.url, GAMES[0]!, { channels: ['gossip'] })
+  const payload = { channel: 'gossip', message: 'hello' }
+  game.send({ event: 'channels/send', ref: 'ann@example.com', payload })
+  t.notMatch(JSON.stringify(await nextTalk(feed)), 'ann@example.com')
+})
+
 void t.test('a page receives no hidden data, and is closed with 1008 if it sends', async (t) => {
   const server = await startGossip(t, { games: GAMES })
   for (const game of [GAMES[2]!, GAMES[3]!, GAMES[0]!]) {
@@ -120,3 +142,11 @@ void t.test('a page receives no hidden data, and is closed with 1008 if it sends
   })
   t.equal((await client.closed).code, 1008)
 })
+
+/** Resolves with the next chat message on the feed. */
+async function nextTalk (feed: Client): Promise<any> {
+  for (;;) {
+    const message: any = await feed.nextJson(20_000)
+    if (message.event === 'talk') return message
+  }
+}
