@@ -85,8 +85,8 @@ void t.test('the error for an unsendable message names its discriminator', async
   t.strictSame(errors, [
     'a message with the event "a": "n" is required!',
     'a message with the event "b": The value "x" cannot be converted to an integer.',
-    'a message with the event "c": no member of the `send` schema has this event',
-    'no event, by which the `send` schema tells messages apart'
+    'a message with the event "c": no member of the schema has this event',
+    'no event, by which the schema tells messages apart'
   ].map((problem) => `Cannot be sent: ${problem}`))
 })
 
