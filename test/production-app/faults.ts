@@ -61,7 +61,9 @@ export async function testFaults (t: Test, project: Project): Promise<void> {
     await postgres.start()
     await traffic.progress()
     await traffic.check(t, postgres)
-    t.strictSame(new Set(traffic.failures.map(({ outcome }) => outcome)), new Set([UNKNOWN]))
+    const outcomes = new Set(traffic.failures.map(({ outcome }) => outcome))
+    t.ok(outcomes.has(`${UNKNOWN}: Internal Server Error`), "shows the server's message")
+    t.strictSame([...outcomes].filter((outcome) => !outcome.startsWith(UNKNOWN)), [])
   })
 
   await t.test('writes once and in order on a flapping link with failing queries', async (t) => {
