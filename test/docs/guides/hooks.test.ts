@@ -4,7 +4,7 @@ import t, { type Test } from 'tap'
 import websock from '../../../src/index.ts'
 import { connect, refused } from '../../helpers/client.ts'
 import { openClient } from '../../helpers/client/open-client.ts'
-import { findCodeBlock } from '../../helpers/manual/pages.ts'
+import { findCodeBlock, readPage } from '../../helpers/manual/pages.ts'
 import { runCode } from '../../helpers/manual/run-block.ts'
 import { buildApp, echo, listen, startServer } from '../../helpers/server.ts'
 import { until } from '../../helpers/until.ts'
@@ -38,6 +38,19 @@ void t.test('the global hook admits a token only to ws.authenticate', async (t) 
   // Its `init` relies on the hook, so it must not run for a stranger.
   t.equal((await refused(url('/unported'), { protocols })).status, 401)
   t.equal((await refused(url('/ws'))).status, 401)
+})
+
+void t.test('a plain client is advised to resend what the rate limit has dropped', async (t) => {
+  const { url } = await startServer(t, (app) => {
+    const rateLimit = { messages: 1, intervalMs: 3_600_000 }
+    app.get('/ws', { websocketOptions: { rateLimit }, websocketHandler: echo })
+  })
+  const client = await connect(t, url('/ws'))
+  client.send('first')
+  client.send('valid, but never handled')
+  const { code, reason } = await client.closed
+  const rows = readPage('docs/guides/hooks-and-origin.md').split('\n')
+  t.match(rows.find((row) => row.startsWith(`| ${code} \`${reason}\` |`)), '| Resend')
 })
 
 void t.test('the onSend hook wraps HTTP responses, and lets upgrades pass', async (t) => {
