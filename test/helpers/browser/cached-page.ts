@@ -62,7 +62,13 @@ async function goBack (devtools: CDPSession): Promise<void> {
   devtools.once('Page.backForwardCacheNotUsed', (event) => {
     reasons = event.notRestoredExplanations
   })
-  if (await navigate(devtools, 'history.back()') === 'BackForwardCacheRestore') return
+  // If a restored page reloads itself immediately, Chromium may report only that reload.
+  let isReloading = false
+  devtools.once('Page.frameRequestedNavigation', ({ reason }) => {
+    isReloading = reason === 'reload'
+  })
+  const type = await navigate(devtools, 'history.back()')
+  if (type === 'BackForwardCacheRestore' || isReloading) return
 
   await until(() => reasons.length > 0)
   const message = `not restored: ${reasons.map(({ reason }) => reason).join(', ')}`
