@@ -28,7 +28,9 @@ void t.test('the routes shown in the manual start', async (t) => {
     `await import('./${name}').catch((error) => console.log('${name}:', error.message))`)
   await writeFile(join(folder, 'main.mjs'), main.join('\n'))
 
-  const { stdout } = await promisify(execFile)('node', ['main.mjs'], { cwd: folder })
+  // The page on logins has the reader create this setting.
+  const env = { ...process.env, JWT_SECRET: 'a secret of more than 32 characters' }
+  const { stdout } = await promisify(execFile)('node', ['main.mjs'], { cwd: folder, env })
   t.equal(stdout, '', 'no block fails')
 })
 
