@@ -26,8 +26,13 @@ const WITH_SECRET = 'node --env-file=.env server.mts'
 
 // Without tap's variables, which would instrument the programs.
 const env = { PATH: process.env['PATH'], HOME: process.env['HOME'] }
-const { project, install } = await createProject(t, readPage(QUICK_START))
 const pasted = new Set<string>()
+let project: string
+let install: Awaited<ReturnType<typeof createProject>>['install']
+
+t.before(async () => {
+  ({ project, install } = await createProject(t, readPage(QUICK_START)))
+})
 
 void t.test('the index and the "Next:" lines have the pages in the same order', async (t) => {
   const order = [...PATH, 'docs/getting-started/tutorial.md']
