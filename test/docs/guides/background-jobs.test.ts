@@ -223,6 +223,16 @@ for (const shutdownMessages of ['drop', 'finish'] as const) {
   })
 }
 
+test('rejects an inactive session before it handles a message', async (t) => {
+  const { url, handled } = await startChecking(t, listen)
+  const stranger = await connect(t, url('/'), { headers: { cookie: 'session=unknown' } })
+  stranger.send('write')
+  await until(() => handled.length > 0 || stranger.socket.readyState === stranger.socket.CLOSED)
+  t.strictSame(handled, [])
+  stranger.socket.terminate()
+  t.equal(await closeCodeOf(stranger), 4401)
+})
+
 test('a failed check is logged, and closes with 1011', async (t, clock) => {
   const { client, session, logs } = await startChecking(t, listen)
   session.isActive = async () => { throw new Error('unavailable') }
@@ -278,5 +288,5 @@ async function startChecking (t: Test, listen: Listen, options: WebsocketOptions
   app.get('/', { websocketOptions: options, websocketHandler })
   const { url } = await listen(app)
   const client = await connect(t, url('/'), { headers: { cookie: COOKIE } })
-  return { app, logs, session, handled, client }
+  return { app, logs, session, handled, client, url }
 }
