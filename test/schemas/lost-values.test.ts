@@ -1,5 +1,6 @@
 import { once } from 'node:events'
 import { deserialize, serialize } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { decode, encode } from '@msgpack/msgpack'
 import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
 import t, { type Test } from 'tap'
@@ -173,6 +174,11 @@ void t.test('zod rejects each lost value by itself, and names its field', async 
   for (const [kind, value] of Object.entries(values)) {
     t.match(await pushError(t, SCHEMAS.zod, { value: [value] }), `the ${kind} at value/0`)
   }
+})
+
+void t.test('an invalid date of another realm is rejected too', async (t) => {
+  const value = [runInNewContext('new Date(NaN)')]
+  t.match(await pushError(t, typed(), { value }), 'the invalid Date at value/0')
 })
 
 void t.test('a number that overflows closes its sender, and not those who get it', async (t) => {

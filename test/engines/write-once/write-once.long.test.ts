@@ -1,6 +1,7 @@
 import { createHmac } from 'node:crypto'
 import { inspect } from 'node:util'
 import { deserialize, serialize } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import type { Pool, PoolClient } from 'pg'
 import t, { type Test } from 'tap'
 import { z } from 'zod'
@@ -104,6 +105,15 @@ void t.test('writeOnce', { skip }, async (t) => {
       await save(index, { ref: `${index}` })
       t.strictSame(received.splice(0), [result, result])
     }
+  })
+
+  await t.test('stores the dates of another realm, as under Jest', async (t) => {
+    const writeOnce = writeOnceOf(driverOfPg(await createTables(t, postgres)))
+    const { save } = await serveMutation(t, (time, call) =>
+      writeOnce(call, null, async () => runInNewContext('({ at: new Date(time) })', { time })))
+    const results = [await save(5, { ref: 'a' }), await save(5, { ref: 'a' })]
+    t.strictSame(results, [{ at: new Date(5) }, { at: new Date(5) }])
+    await t.rejects(save('never', { ref: 'b' }), misuse(/convert the invalid Date at `at`$/))
   })
 
   await t.test('rolls back a write whose result would change in a retry', async (t) => {

@@ -1,3 +1,4 @@
+import { runInNewContext } from 'node:vm'
 import { Type, TypeBoxValidatorCompiler } from '@fastify/type-provider-typebox'
 import { Ajv } from 'ajv'
 import type { FastifyInstance } from 'fastify'
@@ -258,15 +259,20 @@ function shuffle (random: Random, value: unknown): unknown {
 }
 
 void t.test('`uniqueItems` compares the dates and bytes of a codec by content', async (t) => {
+  const ForeignDate = runInNewContext('Date') as DateConstructor
   const revive = (_key: string, value: any) => {
     if (value?.date !== undefined) return new Date(value.date)
+    if (value?.foreign !== undefined) return new ForeignDate(value.foreign)
     return value?.bytes === undefined ? value : Uint8Array.from(value.bytes)
   }
   const codec = {
     encode: JSON.stringify, decode: (data: unknown) => JSON.parse(String(data), revive)
   }
   const ask = await serve(t, {}, [{ type: 'array', uniqueItems: true }], { codec })
-  const different = [{ date: 1 }, { date: 2 }, { bytes: [1] }, { bytes: [2] }, [1], {}]
+  const different = [
+    { date: 1 }, { date: 2 }, { foreign: 3 }, { foreign: 4 }, { bytes: [1] }, { bytes: [2] },
+    [1], {}
+  ]
   t.equal((await ask(0, different)).result, 'valid')
   for (const item of different) t.equal((await ask(0, [...different, item])).error.statusCode, 400)
 })
