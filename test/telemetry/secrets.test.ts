@@ -55,6 +55,7 @@ const PROGRAM = `
 const { subscribe } = await import('node:diagnostics_channel')
 const { once } = await import('node:events')
 const { get } = await import('node:http')
+const { connect: connectHttp2 } = await import('node:http2')
 const { default: Fastify } = await import('fastify')
 const { default: websock, createProcedure } = await import('fastify-websock')
 const { connect, createApi } = await import('fastify-websock/client')
@@ -104,6 +105,13 @@ for (const [name, WebSocket] of Object.entries(classes)) {
 const headers = { 'sec-websocket-protocol': 'chat, websock-user.ann, websock-token.' + token }
 const [response] = await once(get(url, { headers, agent: false }), 'response')
 await once(response.resume(), 'end')
+
+const http2App = Fastify({ http2: true })
+await http2App.register(websock)
+const session = connectHttp2(await http2App.listen({ port: 0, host: '127.0.0.1' }))
+await once(session.request({ ':path': '/ws', ...headers }).resume(), 'end')
+session.close()
+await http2App.close()
 
 await app.close()
 const recorded = JSON.stringify(await collect())
