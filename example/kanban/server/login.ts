@@ -1,5 +1,5 @@
 import jwt from '@fastify/jwt'
-import type { FastifyInstance, FastifyRequest } from 'fastify'
+import type { FastifyRequest } from 'fastify'
 import fastifyPlugin from 'fastify-plugin'
 import type { ZodTypeProvider } from 'fastify-type-provider-zod'
 import { z } from 'zod'
@@ -25,25 +25,18 @@ export const login = fastifyPlugin<LoginOptions>(async (app, { secret }) => {
   }, async ({ body }) => sign(body.user))
 
   // A real app would require a refresh token, so that a stolen token cannot be kept alive.
-  app.post('/kanban/refresh', async (request) => sign(authenticate(request).sub))
+  app.post('/kanban/refresh', async (request) => {
+    const { sub } = await authenticate(request)
+    return sign(sub)
+  })
 })
 
-/** Returns who has sent a request with a bearer token. Throws a 401 for anyone else. */
-export function authenticate ({ headers, server }: FastifyRequest): Login {
-  const token = headers.authorization?.replace(/^Bearer /i, '') ?? ''
-  const claims = verifyToken(server, token)
-  if (claims === undefined) {
-    throw new Unauthorized()
-  }
-  return claims
-}
-
-/** Returns who a token belongs to, or undefined if it is invalid or has expired. */
-export function verifyToken (app: FastifyInstance, token: string): Login | undefined {
+/** Returns who has sent a request with a token. Throws a 401 for anyone else. */
+export async function authenticate (request: FastifyRequest): Promise<Login> {
   try {
-    return Claims.parse(app.jwt.verify(token))
+    return Claims.parse(await request.jwtVerify())
   } catch (error) {
-    app.log.debug({ err: error }, 'rejected a token')
-    return undefined
+    request.log.debug({ err: error }, 'rejected a token')
+    throw new Unauthorized()
   }
 }

@@ -20,7 +20,8 @@ export const restRoutes: FastifyPluginAsyncZod = async (app) => {
     bodyLimit: MAX_MESSAGE_BYTES,
     schema: { params: OnBoard, body: NewCard }
   }, async (request, reply) => {
-    const card = await callerOf(request).cards.create({
+    const caller = await callerOf(request)
+    const card = await caller.cards.create({
       boardId: request.params.boardId,
       fields: { ...request.body, assignee: null, dueAt: null }
     })
@@ -29,9 +30,10 @@ export const restRoutes: FastifyPluginAsyncZod = async (app) => {
 }
 
 /** A caller runs no `init`, so it gets the state that `init` would return. */
-function callerOf (request: FastifyRequest) {
+async function callerOf (request: FastifyRequest) {
   const { server, log } = request
-  return createCaller(procedures, { server, log, state: { user: authenticate(request).sub } })
+  const { sub: user } = await authenticate(request)
+  return createCaller(procedures, { server, log, state: { user } })
 }
 
 /** Fastify's default handler would send the message of an unexpected error to the client. */

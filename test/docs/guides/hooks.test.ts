@@ -2,6 +2,7 @@
 import jwt from '@fastify/jwt'
 import t, { type Test } from 'tap'
 import websock from '../../../src/index.ts'
+import { connect as connectTest } from '../../../src/testing/index.ts'
 import { connect, refused } from '../../helpers/client.ts'
 import { openClient } from '../../helpers/client/open-client.ts'
 import { findCodeBlock, readPage } from '../../helpers/manual/pages.ts'
@@ -38,6 +39,24 @@ void t.test('the global hook admits a token only to ws.authenticate', async (t) 
   // Its `init` relies on the hook, so it must not run for a stranger.
   t.equal((await refused(url('/unported'), { protocols })).status, 401)
   t.equal((await refused(url('/ws'))).status, 401)
+})
+
+void t.test("the first path's login rejects a token that `trusted` denies", async (t) => {
+  const route = findCodeBlock('docs/guides/hooks-and-origin.md', '/rooms/:id')
+    .replace(/^await app\.register.*/m, '')
+  const { app } = await startServer(t, async (app) => {
+    await app.register(jwt, {
+      secret: 'a secret of more than 32 characters',
+      sign: { expiresIn: '1h' },
+      trusted: (_request, { jti }) => jti !== 'stolen'
+    })
+    await runCode(route, { app })
+  })
+  const visit = (jti: string) => connectTest(app, '/rooms/lobby', {
+    auth: { user: 'ann', token: app.jwt.sign({ sub: 'ann', jti }) }
+  })
+  t.strictSame(await (await visit('stolen')).closed, { code: 4401, reason: 'login rejected' })
+  t.strictSame(await (await visit('other')).next(), { event: 'welcome' })
 })
 
 void t.test('a plain client is advised to resend what the rate limit has dropped', async (t) => {
