@@ -45,6 +45,7 @@ interface Setup {
   readonly websocketOptions?: object
   readonly prepare?: (app: App) => unknown
   readonly level?: 'trace'
+  readonly trusted?: (request: unknown, claims: Record<string, unknown>) => boolean
 }
 
 /** Serves a route that logs in with a JWT. `handled` gets each message's user and value. */
@@ -53,7 +54,11 @@ export async function startLogin (t: Teardown, setup: Setup = {}) {
   const handled: unknown[][] = []
   const server = await startServer(t, async (app) => {
     await app.register(cookie)
-    await app.register(jwt, { secret: SECRET, cookie: { cookieName: 'token', signed: false } })
+    await app.register(jwt, {
+      secret: SECRET,
+      cookie: { cookieName: 'token', signed: false },
+      ...setup.trusted && { trusted: setup.trusted }
+    })
     await prepare?.(app)
     app.get(path, {
       schema: { websocket: { receive: typed(), send: typed() } },
