@@ -8,9 +8,11 @@ type Reply =
   | { type: 'ack', id: number }
   | { event: 'log', type: 'ack' }
   | { event: 'saved', name: string }
+  | { type: 'created', event: { title: string } }
 
 const REPLIES: Reply[] = [
-  { event: 'log', type: 'ack' }, { type: 'ack', id: 1 }, { event: 'saved', name: 'tea' }
+  { event: 'log', type: 'ack' }, { type: 'ack', id: 1 }, { event: 'saved', name: 'tea' },
+  { type: 'created', event: { title: 'lunch' } }
 ]
 
 const watch = createProcedure().join({
@@ -39,6 +41,7 @@ void t.test('a message without `event` is found by the field of `on`', async (t)
   client.send({ type: 'point' })
   t.equal((await client.next('ack')).id, 1)
   t.equal((await client.next('saved')).name, 'tea')
+  t.equal((await client.next('created')).event.title, 'lunch')
   await client.close()
   await t.rejects(client.next('ack'), /no message with the event or type ack before the end/)
 })
@@ -56,6 +59,7 @@ void t.test('a join follows the same rule with `connect` and with `drive`', asyn
   const client = await connect<typeof route>(await build(t), '/')
   for (const { api } of [client, driven]) {
     const room = await api.watch()
-    t.strictSame([await room.next('ack'), await room.next('saved')], REPLIES.slice(1))
+    const found = [await room.next('ack'), await room.next('saved'), await room.next('created')]
+    t.strictSame(found, REPLIES.slice(1))
   }
 })
