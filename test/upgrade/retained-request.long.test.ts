@@ -24,8 +24,8 @@ interface Case {
   ) => unknown
 }
 
-const authenticate: Case['init'] = (_query, ws) =>
-  ws.authenticate((token) => ({ sub: token.slice(0, token.indexOf('.')), exp: Infinity }))
+const verify = (token: string) => ({ sub: token.slice(0, token.indexOf('.')), exp: Infinity })
+const authenticate: Case['init'] = (_query, ws) => ws.authenticate(verify)
 
 // V8 represents a substring of 13 or more characters as a view of its source.
 const CASES: Record<string, Case> = {
@@ -53,6 +53,11 @@ const CASES: Record<string, Case> = {
   'a login with a bearer token': {
     headers: (user) => ({ Authorization: `Bearer ${user}.${TOKEN}` }),
     init: authenticate
+  },
+  'a renewing login without ws.keepToken': {
+    parameter: '&websock-handover=r',
+    headers: (user) => ({ Authorization: `Bearer ${user}.${TOKEN}` }),
+    init: (_query, ws) => ws.authenticate(verify, { renewForMs: 3_600_000 })
   }
 }
 

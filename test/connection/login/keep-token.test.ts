@@ -101,7 +101,34 @@ void t.test('returns a bearer token, also after ws.reauthenticate, and no cookie
   t.strictSame(seen, [{ token }, { token: '' }])
 })
 
-void t.test('throws after init, because the token is gone by then', async (t) => {
+const VERIFIERS: Record<string, [build: (request: any) => unknown, outcome: RegExp]> = {
+  'the header': [(request) => () => request.jwtVerify(), /must verify its argument/],
+  'its argument': [
+    (request) => (token: string) => request.jwtVerify({ extractToken: () => token }), /^client$/
+  ]
+}
+
+for (const [name, [build, outcome]] of Object.entries(VERIFIERS)) {
+  void t.test(`keeps only a verified one of two tokens, if verify reads ${name}`, async (t) => {
+    const outcomes: string[] = []
+    const { app, errors, sign } = await startLogin(t, {
+      handler: {
+        async init ({ request }, ws) {
+          await ws.authenticate(build(request))
+          outcomes.push((jsonwebtoken.decode(ws.keepToken()()) as { jti: string }).jti)
+        }
+      }
+    })
+    await connect(app, '/', {
+      auth: { user: 'ann', token: sign('ann', 900, { jti: 'client' }) },
+      headers: { authorization: `Bearer ${sign('ann', 900, { jti: 'gateway' })}` }
+    })
+    await until(() => outcomes.length + errors().length > 0)
+    t.match(outcomes[0] ?? errors()[0], outcome)
+  })
+}
+
+void t.test('throws after init', async (t) => {
   const { app, errors, sign } = await startLogin(t, {
     handler: { handleIn: (_message, _state, ws) => ws.keepToken() }
   })
