@@ -91,6 +91,46 @@ void t.test('a copy of a database gets no later message of a kept topic', { skip
   t.strictSame(await readNumbers(tester, 1), [3])
 })
 
+function createIoredisEngine (port: number, db: number) {
+  return redisEngine(new Ioredis(port, '127.0.0.1', { db, lazyConnect: true }))
+}
+
+const REFUSALS = [
+  ['that does not exist', 16, [], /out of range/],
+  ['that an ACL denies', 1, ['-select'], /NOPERM/]
+] as const
+
+for (const [title, db, rules, reply] of REFUSALS) {
+  void t.test(`with ioredis, a database ${title} is logged as an error`, { skip }, async (t) => {
+    const { port } = await startRedis(t)
+    const admin = await connectAdmin(t, port)
+    await admin.ask('ACL', 'SETUSER', 'default', ...rules)
+    const node = await startRooms(t, { engine: createIoredisEngine(port, db) })
+    t.equal(await node.app.websock.engineReady(), true)
+    await node.emit('a', 1)
+    t.not(await admin.ask('DBSIZE'), 0, 'its history is in database 0')
+    t.strictSame(node.logs.map(({ level }) => level), [50])
+    t.match(node.logs[0]?.err?.message, new RegExp(`refused database ${db},.+own \`prefix\``))
+    t.match(node.logs[0]?.err?.message, reply)
+  })
+}
+
+void t.test('with ioredis, a busy server does not change the database', { skip }, async (t) => {
+  const { port } = await startRedis(t)
+  const [admin, runner] = await Promise.all([connectAdmin(t, port), connectAdmin(t, port)])
+  await admin.ask('CONFIG', 'SET', 'lua-time-limit', '1')
+  const killed = t.rejects(runner.ask('EVAL', 'while true do end', '0'))
+  await until(() => admin.ask('PING').then(() => false, () => true))
+  const node = await startRooms(t, { engine: createIoredisEngine(port, 1) })
+  await until(() => node.logs.length > 0)
+  await admin.ask('SCRIPT', 'KILL')
+  await killed
+
+  t.equal(await node.app.websock.engineReady(), true)
+  await node.emit('a', 1)
+  t.strictSame((await admin.ask<string>('INFO', 'keyspace')).match(/^db\d+/gm), ['db1'])
+})
+
 void t.test('the database number is read from each kind of client', async (t) => {
   const url = 'redis://127.0.0.1:1'
   const address = { host: '127.0.0.1', port: 1 }
