@@ -1,9 +1,11 @@
-import t from 'tap'
-import type { KeptOptions } from '../../../src/index.ts'
+import t, { type Test } from 'tap'
+import { z } from 'zod'
+import type { KeptOptions, WebsockOptions } from '../../../src/index.ts'
 import { DedupCache } from '../../../src/server/pubsub/history/dedup-cache.ts'
+import { MemoryNetwork } from '../../../src/testing/engines/index.ts'
 import { countUp } from '../../../src/testing/engines/node.ts'
 import { logsMatching, readHistory, SkippingClock } from '../../helpers/pubsub/kept-nodes.ts'
-import { room, startRooms } from '../../helpers/pubsub/kept-rooms.ts'
+import { join, readNumbers, room, startRooms } from '../../helpers/pubsub/kept-rooms.ts'
 
 type Id = KeptOptions['id']
 
@@ -116,4 +118,52 @@ void t.test('above 250,000 ids, only the oldest are forgotten', async (t) => {
   t.teardown(() => cache.stop())
   for (let n = 0; n <= 250_000; n++) cache.set(CONFIG, `${n}`, n)
   t.strictSame([cache.get(CONFIG, '0'), cache.get(CONFIG, '5000')], [undefined, 5_000])
+})
+
+/** Starts rooms, with a client of an older route, which rejects any other `text` than 'old'. */
+async function startWithOlderRoute (t: Test, websock?: WebsockOptions) {
+  const node = await startRooms(t, websock, (app) => {
+    app.get('/older', {
+      schema: { websocket: { send: z.object({ n: z.number(), text: z.literal('old').optional() }) } },
+      websocketHandler: {
+        async init (_args, ws) {
+          await ws.follow(room('a') as never)
+          return ws.push({ n: 0 })
+        },
+        handleIn: (_frame, _state, ws) =>
+          ws.append(room('a') as never, { n: 1, text: 'new' } as never, { id: 'appended' })
+      }
+    })
+  })
+  await node.app.websock.engineReady()
+  return { node, older: await join(t, node, '/older') }
+}
+
+for (const hasEngine of [false, true]) {
+  const where = hasEngine ? 'with an engine' : 'without an engine'
+  void t.test(`a route's schema does not reject a broadcast with an id, ${where}`, async (t) => {
+    const websock = hasEngine ? { engine: new MemoryNetwork().createEngine() } : {}
+    const { node, older } = await startWithOlderRoute(t, websock)
+    const newer = await join(t, node, '/rooms/a')
+    for (const n of [1, 2]) t.type(await node.broadcastOnce(n, n, 'new'), 'string')
+    await node.broadcastOnce(3, 3)
+    t.strictSame(await readNumbers(newer, 3), [1, 2, 3])
+    t.strictSame(await readNumbers(older, 1), [3])
+    t.equal(logsMatching(node, /cannot be sent to some of its followers/).length, 1)
+  })
+}
+
+void t.test("a route's schema rejects a broadcast without an id, and an append", async (t) => {
+  const { node, older } = await startWithOlderRoute(t)
+  t.throws(() => node.broadcastOnce(1, undefined, 'new'), { code: 'FST_WEBSOCK_UNSENDABLE' })
+  older.send('line')
+  t.equal((await older.closed).code, 1011)
+  t.strictSame(await readHistory(t, node), [])
+})
+
+void t.test('a broadcast with an id throws for a value that would arrive as null', async (t) => {
+  const node = await startRooms(t)
+  await join(t, node, '/rooms/a')
+  t.throws(() => node.broadcastOnce(NaN, 'id'), { code: 'FST_WEBSOCK_UNSENDABLE', message: /NaN/ })
+  t.strictSame(await readHistory(t, node), [])
 })
