@@ -1,5 +1,6 @@
-import t from 'tap'
-import { loadReact, renderHook } from '../helpers/client/react.ts'
+import t, { type Test } from 'tap'
+import { createProcedure, typed } from '../../src/index.ts'
+import { loadReact, renderHook, serve } from '../helpers/client/react.ts'
 import { until } from '../helpers/until.ts'
 import { append, describe, HISTORY, serveProcedures } from './procedures.ts'
 
@@ -139,6 +140,77 @@ void t.test('keeps its value when the missed messages are replayed', async (t) =
     return plain.value?.at(-1) === 'two' && custom.value?.endsWith('two') === true
   })
   t.strictSame([plain.value, custom.value], [['snapshot', 'one', 'two'], 'snapshot, one, two'])
+})
+
+/** Serves a chat that returns its users, and listens to presence while `control` says so. */
+async function serveChat (t: Test, listensToPresence: boolean) {
+  const control = { listensToPresence, users: ['ann', 'bob'], joins: 0, leaves: 0 }
+  const chat = createProcedure().join({
+    message: typed<{ text: string }>(),
+    async handler (_input, call) {
+      control.joins++
+      call.defer(() => control.leaves++)
+      await call.follow(HISTORY)
+      await call.subscribe('online', control.listensToPresence ? { handlePresence () {} } : {})
+      return { users: control.users, lines: [] as string[] }
+    }
+  })
+  const server = await serve(t, { chat })
+
+  /** Bob leaves, and a line is written, while the client is offline. */
+  async function missChanges (): Promise<void> {
+    server.network.disconnect()
+    await until(() => control.leaves === control.joins)
+    control.users = ['ann']
+    await server.app.websock.broadcast(HISTORY, { text: 'missed' })
+    server.network.reconnect()
+  }
+  return { ...server, control, missChanges }
+}
+
+interface Chat { users: string[], lines: string[] }
+
+function addLine (chat: Chat, { text }: { text: string }): Chat {
+  return { ...chat, lines: [...chat.lines, text] }
+}
+
+for (const isAddedByDeploy of [false, true]) {
+  const title = isAddedByDeploy ? 'has begun to listen' : 'listens'
+  void t.test(`without onJoin, starts over if the join ${title} to presence`, async (t) => {
+    const { api, control, missChanges } = await serveChat(t, !isAddedByDeploy)
+    const useChat = () => useJoin(api.chat, undefined, { onMessage: addLine })
+    const hook = renderHook(t, react, useChat, {})
+    await hook.until(({ status }) => status === 'live')
+    control.listensToPresence = true
+    await missChanges()
+    const { value } = await hook.until(({ value }) => value?.users.length === 1)
+    t.strictSame(value, { users: ['ann'], lines: [] })
+    t.strictSame(hook.history(({ status, value }) => `${status} ${value?.users ?? ''}`), [
+      'joining ', 'live ann,bob', 'rejoining ann,bob', 'live ann'
+    ])
+    t.hasStrict(control, isAddedByDeploy ? { joins: 3, leaves: 2 } : { joins: 2, leaves: 1 })
+  })
+}
+
+void t.test('with onJoin, a join that listens to presence gets its replay', async (t) => {
+  const { api, missChanges } = await serveChat(t, true)
+  const hook = renderHook(t, react, () => useJoin(api.chat, undefined, {
+    onJoin: ({ users }, previous: Chat | undefined) => ({ users, lines: previous?.lines ?? [] }),
+    onMessage: addLine
+  }), {})
+  await hook.until(({ status }) => status === 'live')
+  await missChanges()
+  const { value } = await hook.until(({ value }) => value?.lines.length === 1)
+  t.strictSame(value, { users: ['ann'], lines: ['missed'] })
+})
+
+void t.test('without onJoin, a join with another subscription gets its replay', async (t) => {
+  const { api, missChanges } = await serveChat(t, false)
+  const hook = renderHook(t, react, () => useJoin(api.chat, undefined, { onMessage: addLine }), {})
+  await hook.until(({ status }) => status === 'live')
+  await missChanges()
+  const { value } = await hook.until(({ value }) => value?.lines.length === 1)
+  t.strictSame(value?.lines, ['missed'])
 })
 
 void t.test('fails and leaves when onMessage or onJoin throws', async (t) => {
