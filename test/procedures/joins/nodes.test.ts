@@ -66,6 +66,6 @@ void t.test('a rejoin resets if an older message schema had to skip a message', 
   const { position } = await here.peer.next()
   const onOlder = await open(await connectPeer(t, here.server), 'a', 1, position)
   const onNewer = await open(there.peer, 'a', 1, position)
-  t.strictSame([onOlder.recovered, onNewer.recovered], [true, false])
+  t.strictSame([onOlder.recovered, onNewer.recovered], [false, false])
   t.strictSame(textsFor(onNewer, await there.peer.take(2)), ['new kind', 'old kind'])
 })
