@@ -122,9 +122,10 @@ void t.test('above 250,000 ids, only the oldest are forgotten', async (t) => {
 
 /** Starts rooms, with a client of an older route, which rejects any other `text` than 'old'. */
 async function startWithOlderRoute (t: Test, websock?: WebsockOptions) {
+  const send = z.object({ n: z.number(), text: z.literal('old').optional() })
   const node = await startRooms(t, websock, (app) => {
     app.get('/older', {
-      schema: { websocket: { send: z.object({ n: z.number(), text: z.literal('old').optional() }) } },
+      schema: { websocket: { send } },
       websocketHandler: {
         async init (_args, ws) {
           await ws.follow(room('a') as never)
