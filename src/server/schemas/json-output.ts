@@ -1,4 +1,5 @@
 import { hasFastKeys, isPlainJson, MAX_DEPTH } from '../values/json-data.ts'
+import type { Copy } from './json-schema/declared-copy.ts'
 import type { Output } from './output.ts'
 
 /*
@@ -27,7 +28,7 @@ export const JSON_OUTPUT: Output<string> = {
     return (message) => {
       if (untried > 0) {
         untried--
-        return serialize(message)
+        return serializeOrCopy(message, serialize, copyDeclared)
       }
       const copy = copyDeclared(message)
       if (copy !== undefined) return JSON.stringify(copy)
@@ -35,5 +36,21 @@ export const JSON_OUTPUT: Output<string> = {
       if (json.length >= LONG_MESSAGE_LENGTH) untried = UNTRIED_MESSAGES
       return json
     }
+  }
+}
+
+/**
+ * The order of the two paths must not change a result. The serializer fails for a valid message if
+ * it needs a part of the schema that Ajv cannot compile, and the copy may not need that part.
+ */
+function serializeOrCopy (
+  message: unknown, serialize: (message: unknown) => string, copyDeclared: Copy
+): string {
+  try {
+    return serialize(message)
+  } catch (error) {
+    const copy = copyDeclared(message)
+    if (copy === undefined) throw error
+    return JSON.stringify(copy)
   }
 }

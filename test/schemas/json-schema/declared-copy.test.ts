@@ -22,6 +22,9 @@ t.setTimeout(Math.max(300_000, BATCHES * 20_000))
 const messagePack: BinaryCodec = { opcode: 'binary', encode, decode }
 const FORMATS = { JSON: {}, MessagePack: { websocketOptions: { codec: messagePack } } }
 
+/** The serializer numbers the schemas that it merges, and its errors name the root of a bundle. */
+const SCHEMA_NAME = /__fjs_\w+|websock-message|\/definitions\/root/g
+
 /** A route that sends the messages. `receive` returns each error in place of its frame. */
 function buildRoute (send: object, messages: readonly unknown[], options: object = {}) {
   let next = 0
@@ -42,8 +45,7 @@ function buildRoute (send: object, messages: readonly unknown[], options: object
       client.send('go')
       const [error] = await Promise.all([ended.promise, client.closed])
       results.push(...client.received)
-      // The serializer numbers the schemas that it merges.
-      if (error) results.push(`rejected: ${error.message.replaceAll(/__fjs_\w+/g, '')}`)
+      if (error) results.push(`rejected: ${error.message.replaceAll(SCHEMA_NAME, '')}`)
       if (results.length !== next) throw new Error('a message was neither sent nor rejected')
     }
     return results
@@ -171,6 +173,25 @@ void t.test('copies again some time after a long message has needed coercion', a
   const frames = await sendAll(t, Type.Object({ value: Type.Array(Type.String()) }), messages)
   t.strictSame(frames.slice(0, 2), [`{"value":["${long}","1"]}`, `{"value":["${long}"]}`])
   t.strictSame(messages.map(({ reads }) => reads), [3, ...new Array(15).fill(2), 1])
+})
+
+void t.test('a long message that has needed coercion makes no later one fail', async (t) => {
+  // Ajv rejects this pattern, so the serializer fails for every message with an address.
+  const zip = Type.Optional(Type.String({ pattern: '^\\d{3}\\-\\d{4}$' }))
+  const address = nullable(Type.Object({ city: Type.String(), zip }))
+  const schema = Type.Partial(Type.Object({ address, totals: Type.Array(Type.Number()) }))
+  const valid = { address: { city: 'Kyoto' } }
+  const invalid = { totals: ['many'] }
+  const long = { totals: new Array(500).fill('12.50') }
+  const frames = await sendAll(t, schema, [valid, invalid, long, invalid, valid], {
+    level: 'silent'
+  })
+  const expected = [
+    JSON.stringify(valid),
+    'rejected: Cannot be sent: The value "many" cannot be converted to a number.'
+  ]
+  t.strictSame(frames.slice(0, 2), expected)
+  t.strictSame(frames.slice(3).reverse(), expected)
 })
 
 void t.test('does not take an object for the constant of a union', async (t) => {
