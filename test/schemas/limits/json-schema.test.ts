@@ -1,5 +1,5 @@
 import { runInNewContext } from 'node:vm'
-import { Type, TypeBoxValidatorCompiler } from '@fastify/type-provider-typebox'
+import { Type, TypeBoxValidatorCompiler, type TSchema } from '@fastify/type-provider-typebox'
 import { Ajv } from 'ajv'
 import type { FastifyInstance } from 'fastify'
 import t, { type Test } from 'tap'
@@ -26,7 +26,12 @@ const SETUPS = {
       app.setValidatorCompiler(({ schema }) => ajv.compile(schema as object))
     }
   },
-  TypeBox: { setCompiler: (app) => app.setValidatorCompiler(TypeBoxValidatorCompiler) }
+  TypeBox: { setCompiler: (app) => app.setValidatorCompiler(TypeBoxValidatorCompiler) },
+  "a wrapper of TypeBox's compiler": {
+    setCompiler (app) {
+      app.setValidatorCompiler<TSchema>((route) => TypeBoxValidatorCompiler(route))
+    }
+  }
 } satisfies Record<string, Setup>
 
 const TOO_COMPLEX = /^input needs too many attempts to match its schema: .* a discriminator$/
@@ -107,6 +112,52 @@ for (const [name, setup] of Object.entries<Setup>(SETUPS)) {
     const rows = Array.from({ length: 500 }, (_, id) => ({ id }))
     t.equal((await ask(0, nest(50, (child) => [child, {}], rows))).result, 'valid')
     t.ok(reads >= rows.length && reads <= 4 * rows.length, `${reads} reads`)
+  })
+}
+
+void t.test('`uniqueItems` applies if a compiler uses TypeBox only for other URLs', async (t) => {
+  const ajv = new Ajv()
+  const setCompiler = (app: FastifyInstance) => app.setValidatorCompiler<TSchema>((route) => {
+    if (route.url !== '/') return TypeBoxValidatorCompiler(route)
+    const validate = ajv.compile(route.schema)
+    return (value) => validate(value) ? { value } : { error: new Error('invalid') }
+  })
+  const ask = await serve(t, { setCompiler }, [{ type: 'array', uniqueItems: true }])
+  t.equal((await ask(0, [{ a: 1 }, { a: 2 }])).result, 'valid')
+  t.equal((await ask(0, [{ a: 1 }, { a: 1 }])).error.statusCode, 400)
+})
+
+const Folder = Type.Cyclic({
+  Folder: Type.Object({
+    size: Type.Optional(Type.Integer({ default: 0 })),
+    name: Type.Optional(Type.Decode(Type.String(), (name) => name.trim())),
+    children: Type.Optional(Type.Array(Type.Ref('Folder'), { uniqueItems: true }))
+  })
+}, 'Folder')
+const OPERATIONS = {
+  Convert: [{ size: '1' }, { size: 1 }],
+  Default: [{}, { size: 0 }],
+  Clean: [{ isAdmin: true }, {}],
+  Decode: [{ size: 1, name: ' a ' }, { size: 1, name: 'a' }]
+}
+
+for (const [operation, [given, expected]] of Object.entries(OPERATIONS)) {
+  void t.test(`a compiler that calls TypeBox's \`${operation}\` gets the app's type`, async (t) => {
+    function validatorCompiler ({ schema }: { schema: TSchema }) {
+      const validator = Compile(schema)
+      return (data: unknown) => {
+        if (operation === 'Decode' && !validator.Check(data)) return { error: new Error('invalid') }
+        const value = validator[operation as keyof typeof OPERATIONS](data)
+        return validator.Check(value) ? { value } : { error: new Error('invalid') }
+      }
+    }
+    const echo = procedure.query({ input: Folder, handler: (folder) => folder })
+    const { url } = await startServer(t, (app) => {
+      app.get('/', { validatorCompiler, websocketHandler: { procedures: { echo } } } as never)
+    })
+    const peer = new Peer(await connect(t, url('/')))
+    const { result } = await peer.ask('echo', { size: 1, children: [given] })
+    t.strictSame(result, { size: 1, children: [expected] })
   })
 }
 

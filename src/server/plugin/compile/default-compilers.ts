@@ -20,3 +20,14 @@ export function createAjvPool (): AjvPool {
 export function createSerializerFactory (): ReturnType<typeof SerializerCompiler> {
   return (require('@fastify/fast-json-stringify-compiler') as typeof SerializerCompiler)()
 }
+
+/** Only its name identifies a compiler of Fastify. This is a method's, which a minifier keeps. */
+export function isDefaultValidator ({ name }: { readonly name: string }): boolean {
+  return name === 'bound buildValidatorFunction'
+}
+
+/** A minifier renames this function, so its name is also compared with that of a new compiler. */
+export function isDefaultSerializer ({ name }: { readonly name: string }): boolean {
+  if (name === 'bound responseSchemaCompiler') return true
+  return name.startsWith('bound ') && name === createSerializerFactory()({}, {}).name
+}

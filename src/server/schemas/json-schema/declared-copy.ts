@@ -6,6 +6,7 @@ import {
   allowsAnything, constrainsContainers, constrainsPrimitives, copyableMembersOf, followReferences,
   typesOf, withoutContent
 } from './copyable.ts'
+import { LocatedMap } from './located-map.ts'
 import { enter, refOf, type Located } from './references.ts'
 import { toObject, type SchemaObject } from './subschemas.ts'
 
@@ -66,8 +67,9 @@ class CopySource {
   /** The validators and patterns that the source text calls. */
   readonly tests: Array<(value: never) => unknown> = []
   readonly #options: CopyOptions
-  readonly #calls = new Map<SchemaObject, string>()
-  readonly #validatedCalls = new Map<SchemaObject, string>()
+  readonly #calls = new LocatedMap<string>()
+  readonly #validatedCalls = new LocatedMap<string>()
+  #nameCount = 0
 
   constructor (options: CopyOptions) {
     this.#options = options
@@ -128,18 +130,18 @@ class CopySource {
     const { schema } = located
     if (schema.const !== undefined || (isValidated && constrainsContainers(schema))) return DECLINED
     const calls = isValidated ? this.#validatedCalls : this.#calls
-    if (!calls.has(schema)) {
+    if (calls.get(located) === undefined) {
       // A recursive schema needs its name before its function is written.
-      const name = `copy${this.#calls.size + this.#validatedCalls.size}`
-      calls.set(schema, `${name}(v)`)
+      const name = `copy${this.#nameCount++}`
+      calls.set(located, `${name}(v)`)
       const body = type === 'array'
         ? this.#copyItems(located, isValidated)
         : this.#copyProperties(located, isValidated)
       this.functions.push(`function ${name} (given) { let v\n${body ?? ''} }`)
       // The enclosing object then declines before it has copied its other fields.
-      if (body === undefined) calls.set(schema, DECLINED)
+      if (body === undefined) calls.set(located, DECLINED)
     }
-    return calls.get(schema) as string
+    return calls.get(located) as string
   }
 
   #copyItems (located: Located, isValidated: boolean): string | undefined {

@@ -4,7 +4,7 @@ import { Budget, readsFor } from '../limits/budget.ts'
 import { reachableFrom, type Rewrite } from './bundle.ts'
 import { DuplicateFinder } from './duplicate-items.ts'
 import type { Located } from './references.ts'
-import { toRefinement } from './refinements.ts'
+import { REJECTING_REFINEMENT, toRefinement } from './refinements.ts'
 import { mayReread } from './rereading.ts'
 import { cloneSchema, type SchemaObject } from './subschemas.ts'
 
@@ -114,7 +114,9 @@ function replaceUniqueItems (copy: Record<string, unknown>): Record<string, unkn
     (value) => !Array.isArray(value) || findDuplicate(value) === undefined,
     'must not have duplicate items'
   )
-  const allOf = [isUnique, ...[copy.allOf ?? []].flat()]
+  // An app's compiler may pass some schemas to a validator that ignores refinements.
+  const withoutRefinements = { if: REJECTING_REFINEMENT, then: { uniqueItems: true } }
+  const allOf = [isUnique, withoutRefinements, ...[copy.allOf ?? []].flat()]
   return Object.assign(cloneSchema(copy, ['uniqueItems']), { allOf })
 }
 

@@ -16,12 +16,15 @@ interface Index {
   readonly shared: ReadonlyMap<string, Located> | undefined
   /** The schemas that `own` lacks, because a later one has the same `$id`. */
   readonly replaced: readonly Located[]
+  /** For the URI of each nested schema with an `$id`, the outermost schema around it. */
+  readonly outermost: ReadonlyMap<string, Located>
 }
 
 /** An index that is still being filled. */
 interface OpenIndex extends Index {
   readonly own: Map<string, Located>
   readonly replaced: Located[]
+  readonly outermost: Map<string, Located>
 }
 
 /** Ids are resolved against this URL, like in Ajv: `shared#` is `schema:///shared`. */
@@ -49,27 +52,31 @@ export class SharedIndexes {
 }
 
 function indexShared (schemas: readonly unknown[]): SharedIndex {
-  const index: OpenIndex = { own: new Map(), shared: undefined, replaced: [] }
+  const index = createIndex(undefined)
   for (const schema of schemas) {
-    if (isRecord(schema)) collect(schema, { schema: {}, base: ROOT, index }, index)
+    if (isRecord(schema)) collect(enter(schema, { schema: {}, base: ROOT, index }), index)
   }
   return index
 }
 
+function createIndex (shared: Index['shared']): OpenIndex {
+  return { own: new Map(), shared, replaced: [], outermost: new Map() }
+}
+
 /** Locates a route's schema, whose references may resolve to shared schemas. */
 export function locate (schema: SchemaObject, shared: Index): Located {
-  const index: OpenIndex = { own: new Map(), shared: shared.own, replaced: [] }
+  const index = createIndex(shared.own)
   // A schema without an id needs its own base: ROOT belongs to the shared schemas.
   const base = `${ROOT}?`
   const located = enter(schema, { schema: {}, base, index })
   index.own.set(base, located)
-  collect(schema, located, index)
+  collect(located, index)
   return located
 }
 
 /** The same schema, with none of its references resolvable. */
 export function withoutReferences (located: Located): Located {
-  return { ...located, index: { own: new Map(), shared: undefined, replaced: [] } }
+  return { ...located, index: createIndex(undefined) }
 }
 
 /** A schema and all that apply with it: the target of its `$ref` and the parts of its `allOf`. */
@@ -144,24 +151,33 @@ export function isSharedReference (ref: string, from: Located): boolean {
   return resolve(ref, { ...from, base: ROOT })?.schema === target.schema
 }
 
+/**
+ * For a `$ref` that starts with `#` under a nested `$id`, returns the outermost schema. Fastify's
+ * serializer looks for the target there, and ignores that `$id`.
+ */
+export function mistakenBaseOf ({ schema: { $ref }, base, index }: Located): Located | undefined {
+  return typeof $ref === 'string' && $ref.startsWith('#') ? index.outermost.get(base) : undefined
+}
+
 function find (uri: string, { own, shared }: Index): Located | undefined {
   return own.get(uri) ?? shared?.get(uri)
 }
 
 /** Adds every `$id` and anchor in a schema to the index. */
-function collect (schema: SchemaObject, parent: Located, index: OpenIndex): void {
-  const located = enter(schema, parent)
+function collect (located: Located, index: OpenIndex, outermost = located): void {
+  const { schema } = located
   if (hasId(schema)) {
     const earlier = index.own.get(located.base)
     if (earlier !== undefined) index.replaced.push(earlier)
     index.own.set(located.base, located)
+    if (located !== outermost) index.outermost.set(located.base, outermost)
   }
   for (const keyword of ['$anchor', '$dynamicAnchor', '$id']) {
     const anchor = schema[keyword]
     if (typeof anchor !== 'string' || (keyword === '$id' && !anchor.startsWith('#'))) continue
     index.own.set(`${located.base}#${anchor.replace('#', '')}`, located)
   }
-  forEachChild(schema, (child) => collect(child, located, index))
+  forEachChild(schema, (child) => collect(enter(child, located), index, outermost))
 }
 
 /** An `$id` that begins with `#` is an anchor (draft 06). */

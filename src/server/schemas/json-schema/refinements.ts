@@ -16,6 +16,9 @@ const REFINE = '~refine'
 /** The items of a `~refine` array. */
 export type Refinements = readonly unknown[]
 
+/** Accepts nothing in TypeBox, and everything in a validator that ignores refinements. */
+export const REJECTING_REFINEMENT = toRefinement(() => false, '')
+
 export function isRefined (schema: SchemaObject): boolean {
   return refinementsOf(schema).length > 0
 }

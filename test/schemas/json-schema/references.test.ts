@@ -1,0 +1,163 @@
+/*
+ * A reference in an outgoing schema has one target, whether the message is copied or serialized.
+ * `FUZZ_SEED` and `FUZZ_RUNS` select other and more schemas.
+ */
+import SerializerSelector from '@fastify/fast-json-stringify-compiler'
+import { decode, encode } from '@msgpack/msgpack'
+import t, { type Test } from 'tap'
+import { Type } from 'typebox'
+import { connect } from '../../helpers/client.ts'
+import { randomFrom, runs } from '../../helpers/random.ts'
+import { CAMPAIGN } from '../../helpers/scale.ts'
+import { addUntyped, startServer } from '../../helpers/server.ts'
+import { LinkedSchemas } from '../differential/linked-schemas.ts'
+import type { Schema } from '../differential/send-schemas.ts'
+
+const { seed, numRuns } = runs(CAMPAIGN ? 600 : 20)
+
+t.setTimeout(Math.max(300_000, numRuns * 2000))
+
+const text = { type: 'string' }
+const count = { type: 'number' }
+const messagePack = { websocketOptions: { codec: { opcode: 'binary', encode, decode } } }
+
+interface Setup {
+  readonly shared?: readonly Schema[]
+  readonly route?: object
+}
+
+/** Sends the message twice: a `count` that needs coercion leaves it to the serializer. */
+function onBothPaths (message: object): object[] {
+  return [{ ...message, count: 1 }, { ...message, count: '1' }]
+}
+
+async function sendAll (t: Test, send: object, messages: readonly object[], setup: Setup = {}) {
+  const { url } = await startServer(t, (app) => {
+    for (const schema of setup.shared ?? []) app.addSchema(schema)
+    const websocketHandler = {
+      handleIn (_frame: unknown, _state: unknown, ws: any): unknown {
+        ws.send(messages)
+        return ws.stop()
+      }
+    }
+    addUntyped(app, { '/': { schema: { websocket: { send } }, websocketHandler, ...setup.route } })
+  }, { level: 'silent' })
+  const client = await connect(t, url('/'))
+  client.send('go')
+  await client.closed
+  return client.received.map((frame) =>
+    typeof frame === 'string' ? JSON.parse(frame) : decode(frame))
+}
+
+function objectOf (properties: object, more: object = {}): Schema {
+  return { type: 'object', properties, ...more }
+}
+
+function besideAnotherEvent (member: object): object {
+  return { anyOf: [member, Type.Object({ event: Type.Literal('gone') })] }
+}
+
+const buildManager = () => objectOf({ name: text, manager: { $ref: '#' } }, { $id: 'manager' })
+const buildProfile = (manager: object, more?: object) =>
+  objectOf({ name: text, email: text, count, manager }, more)
+const PROFILE = { manager: { name: 'bob', manager: { name: 'cy', email: 'cy@example.com' } } }
+const STRIPPED = { count: 1, manager: { name: 'bob', manager: { name: 'cy' } } }
+
+const ROUTES: Record<string, () => object> = {
+  JSON: () => ({}),
+  MessagePack: () => messagePack,
+  "the route's serializer": () => ({ serializerCompiler: SerializerSelector()({}, {}) })
+}
+
+for (const [name, buildRoute] of Object.entries(ROUTES)) {
+  void t.test(`${name}: \`#\` refers to the nearest schema with an $id`, async (t) => {
+    const send = buildProfile(buildManager())
+    const received = await sendAll(t, send, onBothPaths(PROFILE), { route: buildRoute() })
+    t.strictSame(received, [STRIPPED, STRIPPED])
+  })
+}
+
+void t.test('`#` refers to a schema with an $id inside a shared one', async (t) => {
+  const shared = [{ $id: 'people', ...buildProfile({}), definitions: { manager: buildManager() } }]
+  const send = buildProfile({ $ref: 'people#/definitions/manager' })
+  t.strictSame(await sendAll(t, send, onBothPaths(PROFILE), { shared }), [STRIPPED, STRIPPED])
+})
+
+void t.test('one object with `#` refers to each of the types that use it', async (t) => {
+  const reports = { type: 'array', items: { $ref: '#' } }
+  const manager = objectOf({ name: text, reports }, { $id: 'manager' })
+  const send = objectOf({ name: text, email: text, count, reports, manager })
+  const team = { reports: [{ name: 'cy', email: 'cy@example.com' }] }
+  const expected = { ...team, count: 1, manager: { reports: [{ name: 'cy' }] } }
+  const received = await sendAll(t, send, onBothPaths({ ...team, manager: team }))
+  t.strictSame(received, [expected, expected])
+})
+
+void t.test('a pointer that its own type lacks is looked up in the outermost schema', async (t) => {
+  const manager = buildManager()
+  manager.properties.name = { $ref: '#/definitions/name' }
+  const send = buildProfile(manager, { definitions: { name: text } })
+  t.strictSame(await sendAll(t, send, onBothPaths(PROFILE)), [STRIPPED, STRIPPED])
+})
+
+void t.test('a pointer that a union lacks is looked up in its member', async (t) => {
+  const send = besideAnotherEvent(Type.Object({
+    event: Type.Literal('profile'),
+    count,
+    total: { $ref: '#/properties/count' },
+    manager: buildManager()
+  }))
+  const received = await sendAll(t, send, [{ ...PROFILE, event: 'profile', count: 1, total: 2 }])
+  t.strictSame(received, [{ ...STRIPPED, event: 'profile', total: 2 }])
+})
+
+void t.test('a member of a union sends a recursive type beside a nullable $ref', async (t) => {
+  const next = Type.Union([Type.Ref('post'), Type.Null()])
+  const send = besideAnotherEvent(Type.Object({
+    event: Type.Literal('thread'),
+    author: { $ref: 'user', nullable: true },
+    first: Type.Cyclic({ post: Type.Object({ text: Type.String(), next }) }, 'post')
+  }))
+  const shared = [objectOf({ name: text }, { $id: 'user' })]
+  const first = { text: 'Hello', next: { text: 'Bye', next: null } }
+  const messages = [{ name: 'ann' }, null].map((author) => ({ event: 'thread', author, first }))
+  t.strictSame(await sendAll(t, send, messages, { shared }), messages)
+})
+
+/** Returns each message that a REST route can send with this response schema, and its body. */
+function serializeInRest (linked: LinkedSchemas, messages: readonly object[]) {
+  const { schema, shared } = linked.build('absolute')
+  const sharedById = Object.fromEntries(shared.map((each) => [each.$id, each]))
+  const sendable: object[] = []
+  const bodies: unknown[] = []
+  try {
+    const serialize = SerializerSelector()(sharedById, {})({ schema } as never)
+    for (const message of messages) {
+      bodies.push(JSON.parse(serialize(message)))
+      sendable.push(message)
+    }
+  } catch {
+    // Ajv has rejected a part of the schema, and may treat later messages differently.
+  }
+  return { sendable, bodies }
+}
+
+void t.test(`linked types are sent as in REST: seed ${seed}`, async (t) => {
+  // Ajv warns of loose schemas when the serializer first validates with them.
+  t.capture(console, 'warn')
+  let compared = 0
+  for (let run = 0; run < numRuns; run++) {
+    const linked = new LinkedSchemas(randomFrom(seed + run))
+    const messages = Array.from({ length: 4 }, () => onBothPaths(linked.value())).flat()
+    const { sendable, bodies } = serializeInRest(linked, messages)
+    if (sendable.length === 0) continue
+    const { schema, shared } = linked.build('as generated')
+    const send = run % 2 === 0 ? schema : besideAnotherEvent(schema)
+    const schemas = JSON.stringify({ send, shared })
+    await t.test(`run ${run}`, async (t) => {
+      t.strictSame(await sendAll(t, send, sendable, { shared }), bodies, schemas)
+    })
+    compared++
+  }
+  t.ok(compared > numRuns / 3, `${compared} schemas were compared`)
+})
