@@ -149,14 +149,54 @@ for (const [title, receive] of Object.entries(UNCOMPARED)) {
 }
 
 void t.test('the sender of a message without a callback is notified', async (t) => {
-  const server = await startWithoutLeave(t, z.object({ event: z.string() }))
-  const lost = Promise.withResolvers<unknown>()
-  const client = connectClient<any>(server.url('/'), {
-    onLost: (message, reason) => lost.resolve([message, reason])
+  for (const guarded of [{}, { guard }, { async guard () {} }]) {
+    const server = await startWithoutLeave(t, z.object({ event: z.string() }), guarded)
+    const lost = Promise.withResolvers<unknown>()
+    const client = connectClient<any>(server.url('/'), {
+      onLost: (message, reason) => lost.resolve([message, reason])
+    })
+    t.teardown(() => client.close())
+    client.send({ event: 'leave' })
+    t.strictSame(await lost.promise, [{ event: 'leave' }, 'invalid'])
+  }
+})
+
+function answerLeave ({ event }: any, _state: unknown, ws: any): unknown {
+  return event === 'leave' ? ws.push('answered') : undefined
+}
+
+for (const [title, receive] of Object.entries(UNCOMPARED)) {
+  void t.test(`a message that the guard answers needs no callback: ${title}`, async (t) => {
+    const answerLater: typeof answerLeave = async (...args) => answerLeave(...args)
+    for (const guard of [answerLeave, answerLater]) {
+      const server = await startWithoutLeave(t, receive, { guard })
+      const client = await connect(t, server.url('/'))
+      t.equal(await client.ask({ event: 'leave' }), 'answered')
+      t.equal(await client.ask({ event: 'say', text: '' }), 'said')
+    }
   })
-  t.teardown(() => client.close())
+}
+
+void t.test('a guard can close for a message without a callback, with its own code', async (t) => {
+  const server = await startWithoutLeave(t, z.object({ event: z.string() }), {
+    guard: (_message: unknown, _state: unknown, ws: any) => ws.stop('normal', [4401, 'log in'])
+  })
+  const client = await connect(t, server.url('/'))
   client.send({ event: 'leave' })
-  t.strictSame(await lost.promise, [{ event: 'leave' }, 'invalid'])
+  t.strictSame(await client.closed, { code: 4401, reason: 'log in' })
+})
+
+void t.test('guard gets the validated message, and then handleInvalid the sent one', async (t) => {
+  const server = await startWithoutLeave(t, z.object({ event: z.string() }), {
+    guard: (message: unknown, _state: unknown, ws: any) => ws.ok({ guarded: message }),
+    handleInvalid: ({ message, frame }: any, state: object, ws: any) =>
+      ws.push(JSON.stringify({ ...state, message, data: frame.data }))
+  })
+  const client = await connect(t, server.url('/'))
+  const message = { event: 'leave', id: 7 }
+  t.strictSame(JSON.parse(String(await client.ask(message))), {
+    guarded: { event: 'leave' }, message, data: JSON.stringify(message)
+  })
 })
 
 void t.test('an empty handleIn ignores the messages without a callback', async (t) => {

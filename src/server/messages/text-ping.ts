@@ -23,7 +23,7 @@ function isInvalidMessage (codec: AnyCodec, decode: Decode): boolean {
   if (parts === undefined) return true
   const inputs = codec.decodeAll === undefined ? [TEXT_PING] : parts
   try {
-    return inputs.some((input) => decode(input).type === 'invalid')
+    return inputs.some((input) => 'problem' in decode(input))
   } catch {
     // A bug of the app. The ping becomes a message, whose decoding reports it.
     return false
