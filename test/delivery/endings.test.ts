@@ -126,17 +126,18 @@ for (const [name, { text, spec, end }] of Object.entries(REJECTIONS)) {
   })
 }
 
-test('resends the queued messages that precede an oversized one', async (t) => {
+test('confirms the queued messages that precede an oversized one', async (t) => {
   const save = gate()
-  const { sender } = await start(t, {
+  const { sender, site } = await start(t, {
     script: { 1: () => save.opened }, options: { maxMessageBytes: 1000 }
   })
   sender.send(1, 2, { n: 3, text: LARGE }, 4)
+  await until(() => site.warnings.length === 1, 'the oversized message is logged')
+  save.open()
 
   t.strictSame(await sender.finish(), {
-    runs: [[1], [2, 4]], dropped: [], lost: [[1, 'unconfirmed'], [3, 'invalid']], ends: ['1009']
+    runs: [[1, 2], [4]], dropped: [], lost: [[3, 'invalid']], ends: ['1009']
   })
-  save.open()
 })
 
 test('an invalid message that handleInvalid accepts is not reported', async (t) => {

@@ -57,7 +57,8 @@ export class PendingQuestions {
   async ask (question: unknown, limits: AskLimits, remoteRef?: string): Promise<unknown> {
     const { limits: { maxTasks }, mailbox, route, transport } = this.#connection
     // After a reset, closing begins only when the messages that wait for their turn are handled.
-    const mayAsk = !this.#hasEnded && this.#connection.mayAcquire('wait') && transport.queue.open
+    const isReachable = transport.queue.open && !transport.holdsUntilClose
+    const mayAsk = !this.#hasEnded && this.#connection.mayAcquire('wait') && isReachable
     if (!mayAsk) throw this.#getClosedError()
     const ref = remoteRef ?? this.#questions.createRef(this.#prefix)
     const message = putRef(question, ref)

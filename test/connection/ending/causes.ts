@@ -20,6 +20,8 @@ export interface Cause {
   readonly replies?: true | undefined
   /** A later cause replaces it. */
   readonly isPlan?: true
+  /** It becomes a cause only after the queued messages, and the server reads nothing until then. */
+  readonly waitsForTurn?: true
   /** It decides the ending inside the call that causes it. */
   readonly isImmediate?: true
   /** The socket carries nothing more from the client. */
@@ -122,8 +124,14 @@ export const CAUSES: Readonly<Record<string, Cause>> = {
     options: (ms) => ({ callbackTimeoutMs: ms - STEP_MS / 2 }),
     fire: awaitTimeout
   },
-  'A protocol error': {
-    ...FAILED, code: 1002, needsInput: true, fire: ({ client }) => client.write(frame(3))
+  'A rejected frame': {
+    reason: 'error',
+    code: 1002,
+    queue: 'handled',
+    replies: true,
+    waitsForTurn: true,
+    needsInput: true,
+    fire: ({ client }) => client.write(frame(3))
   },
   'The rate limit': {
     ...FAILED,

@@ -60,6 +60,7 @@ for (const [firstName, first] of whileBusy) {
   test(`${firstName}, followed by each other cause`, async (t, clock) => {
     for (const [name, second] of whileBusy) {
       if (second === first || (first.endsInput === true && second.needsInput === true)) continue
+      if (first.waitsForTurn === true && !canFollowPause(second)) continue
       if (first.isDeadline === true && second.isDeadline === true) continue
       const scene = await startBusy(t, clock, [first, second], needsReceipts(first, second))
       await fire(scene, first)
@@ -82,12 +83,19 @@ for (const [firstName, first] of whileBusy) {
   })
 }
 
+/** While it reads nothing, the server sees no frame, and takes no client for dead. */
+function canFollowPause ({ needsInput, reason }: Cause): boolean {
+  return needsInput !== true && reason !== 'timeout'
+}
+
 function needsReceipts (...inOrder: Cause[]): boolean {
   return inOrder.some(({ hasReceipts }) => hasReceipts)
 }
 
-/** The first cause decides, unless it is a plan. The second can only drop more. */
+/** The first cause decides, unless it is a plan or waits. The second can only drop more. */
 function combine (first: Cause, second: Cause): Cause {
+  if (first.waitsForTurn === true) return second.isPlan === true ? first : second
+  if (second.waitsForTurn === true && first.isPlan !== true) return first
   if (first.isPlan === true) {
     // In a shutdown, its own time limit takes the place of `callbackTimeoutMs`.
     return second.isPlan === true || second.only === 'busy' ? first : second

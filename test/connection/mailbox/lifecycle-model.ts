@@ -38,6 +38,10 @@ export class LifeModel {
   ended = false
   /** True once a shutdown has sent its close frame, and goes on handling messages. */
   halfClosed = false
+  /** The close code of a rejected frame that waits for its turn. */
+  rejection: number | undefined
+  /** The items ahead of that frame. The test's own ping follows them, so all are handled. */
+  #beforeRejection: MailboxItem[] = []
   /** True during a shutdown with `finish`. */
   #finishes = false
   /** The number of the client's latest data frame, and the last one that may reach a callback. */
@@ -119,10 +123,26 @@ export class LifeModel {
   /** The client asks for a receipt, in a frame that has a number too. */
   requestReceipt (): void { this.#read++ }
 
-  /** The parser rejects the next frame. */
+  /** The parser rejects the next frame, which closes after the earlier ones. */
   rejectFrame (code: number): void {
+    if (this.ended) return
+    this.rejection = code
+    this.#beforeRejection = [...this.#waiting]
+    if (this.running === undefined) this.#rejectIfDue()
+  }
+
+  #rejectIfDue (): void {
+    const code = this.rejection
+    // A shutdown that has dropped a frame, if only that ping, keeps its own close code.
+    const isOverruled = this.ended ? !this.#hasPeerEnded : this.#drains
+    const hasEarlier = this.#waiting.some((item) =>
+      this.#beforeRejection.includes(item) && (item.frame ?? Infinity) <= this.#lastAdmitted)
+    if (code === undefined || isOverruled || hasEarlier) return
+    this.rejection = undefined
     this.#noteFailure(this.#read + 1)
+    const wasEnded = this.ended
     this.end(`error ${code}`, `close ${code}`)
+    if (wasEnded) this.#terminate()
   }
 
   #noteFailure (frame: number): void { (this.#receipt.failed ??= []).push(frame) }
@@ -175,6 +195,9 @@ export class LifeModel {
       }
       this.#finish(letter)
       this.running = undefined
+      const isRejecting = this.rejection !== undefined
+      this.#rejectIfDue()
+      if (isRejecting && this.rejection === undefined) return
       if (this.#drains && !this.ended) return this.end('shutdown', 'close 1012')
       if (this.ended && this.#waiting.length === 0) return this.#terminate()
     }

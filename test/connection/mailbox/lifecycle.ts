@@ -144,7 +144,8 @@ export async function runPlan (world: World, plan: Plan) {
   return { real, model: { log, wire: expected }, wasHalfClosed: life.model.halfClosed }
 }
 
-const BY_THE_CLIENT = ['packet', 'unmasked', 'bad text', 'request', 'close', 'fin', 'reset']
+const FRAMES = ['packet', 'unmasked', 'bad text', 'request', 'close']
+const BY_THE_CLIENT = [...FRAMES, 'fin', 'reset']
 
 class Life {
   readonly server: TestServer
@@ -173,18 +174,19 @@ class Life {
     if (this.#open && socket.writable) socket.write(text(`${TOKEN}.`))
   }
 
-  /** The bytes that the client has written to the route with `finish`, and that it has not read. */
+  get #route (): string { return this.trace.plan.shutdown === 'drop' ? '/drop' : '/finish' }
+
+  /** The bytes that the client has written, and that its route has not read. */
   get #unreadBytes (): number {
-    const read = this.server.app.websock.stats().routes['/finish']?.bytesReceived ?? 0
+    const read = this.server.app.websock.stats().routes[this.#route]?.bytesReceived ?? 0
     return this.client.socket.bytesWritten - read - this.#offset
   }
 
   /** Returns how many operations have been done. */
   async begin (n: number, receiptsParameter: string): Promise<number> {
     const { init, ops: [first], eager, shutdown } = this.trace.plan
-    const route = shutdown === 'drop' ? '/drop' : '/finish'
     const receipts = shutdown === 'receipts' ? `&${receiptsParameter}` : ''
-    const head = handshake(`${route}?n=${n}${receipts}`)
+    const head = handshake(`${this.#route}?n=${n}${receipts}`)
     this.#offset = this.#unreadBytes + head.length
     this.trace.scripts.set('0', init)
     this.model.post({ kind: 'init', id: '0', script: init })
@@ -216,6 +218,9 @@ class Life {
       // No pong can follow a close frame.
       await until(() => wire(this.client).includes('close 1012'), 'the close frame arrives')
       await until(() => this.client.socket.destroyed || this.#unreadBytes === 0, 'all is read')
+    } else if (this.model.rejection !== undefined) {
+      // No ping behind a rejected frame is read.
+      await until(() => this.#unreadBytes === 0, 'the frame is rejected')
     } else {
       const barrier = `barrier ${this.#ids++}.`
       this.client.write(frame(9, barrier))
@@ -229,6 +234,9 @@ class Life {
   async act (op: Op): Promise<void> {
     const { model, trace, client } = this
     if (!this.#open && BY_THE_CLIENT.includes(op.type)) return
+    if (model.rejection !== undefined && FRAMES.includes(op.type)) return
+    // Their outcome depends on what is queued, so a ping must be the last item for certain.
+    if (['unmasked', 'bad text', 'drain'].includes(op.type)) await this.settle()
     // A client that receives a close frame responds and ends its socket. After a protocol error the
     // server reads no close frame.
     const hangUp = model.ended ? () => { client.socket.end() } : () => {}

@@ -62,11 +62,13 @@ export class Interruptions {
 
   /**
    * Closing has cut short the handling of a message, for example by rejecting its `ws.ask`. A
-   * shutdown with `shutdownMessages: 'finish'` promises to handle every message, so there it counts
-   * as unhandled, and is reported in the log. Other closes promise nothing.
+   * shutdown with `shutdownMessages: 'finish'` promises to handle every message, and so does a
+   * rejected frame. There it counts as unhandled. Other closes promise nothing.
    */
   messageInterrupted (): void {
-    if (this.#termination.finishing !== undefined) this.#connection.messagesUnhandled++
+    const isPromised =
+      this.#termination.finishing !== undefined || this.#connection.transport.holdsUntilClose
+    if (isPromised) this.#connection.messagesUnhandled++
   }
 
   /** `ws.signal` has aborted a callback. That is reported only if it costs a message. */

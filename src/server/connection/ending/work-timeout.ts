@@ -1,7 +1,7 @@
 import { StallAwareTimeout, type EventLoop } from '../../scheduling/event-loop.ts'
 
 /** How long the client's messages may take, unless a drain has a time limit of its own. */
-const MAX_MESSAGES_MS = 60_000
+export const MAX_MESSAGES_MS = 60_000
 /** A `terminateTimeoutMs` below the default, as in a test, ends a stall after this many of them. */
 const MAX_STALLS = 12
 
