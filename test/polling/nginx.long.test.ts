@@ -6,6 +6,7 @@ import { MemoryNetwork } from '../../src/testing/engines/index.ts'
 import { findFreePort } from '../helpers/brokers.ts'
 import { skipWithout } from '../helpers/browser.ts'
 import { dial } from '../helpers/polling/server.ts'
+import { startHaproxy } from '../helpers/proxy/haproxy.ts'
 import { startNginx } from '../helpers/proxy/nginx.ts'
 import { buildApp, echo, type App } from '../helpers/server.ts'
 import { until } from '../helpers/until.ts'
@@ -30,6 +31,7 @@ async function startNode (t: Test, network: MemoryNetwork, port: number): Promis
   const engine = network.createEngine()
   await app.register(websock, { engine, longPolling: true, drain: { timeoutMs: 500 } })
   app.get('/', { websocketHandler: echo })
+  app.get('/ready', async () => 'ok')
   await app.listen({ port, host: '127.0.0.1' })
   await app.websock.engineReady()
   return app
@@ -61,6 +63,33 @@ for (const [name, directives] of Object.entries(BAD_NETWORKS)) {
     await until(() => messages.length === sent.length)
     t.strictSame(messages, sent)
     t.ok(apps.some((app) => app.websock.stats().polling!.relayed > 0))
+  })
+}
+
+const PROXIES: Readonly<Record<string, (t: Test, port: number) => Promise<string>>> = {
+  async nginx (t, port) {
+    const directives = 'proxy_set_header Connection "";'
+    return `http://127.0.0.1:${await startNginx(t, [port], directives, 'keepalive 64;')}/`
+  },
+  haproxy: async (t, port) => (await startHaproxy(t, [port])).url
+}
+
+for (const [name, startProxy] of Object.entries(PROXIES)) {
+  const title = `busy clients keep their connections on the reused sockets of ${name}`
+
+  void t.test(title, { skip: skipWithout(name) }, async (t) => {
+    const port = await findFreePort()
+    const app = await startNode(t, new MemoryNetwork(), port)
+    const url = await startProxy(t, port)
+    const clients = Array.from({ length: 20 }, () => dial(t, url))
+    await Promise.all(clients.map(async ({ client, messages }) => {
+      for (let count = 1; count <= 20; count++) {
+        client.send({ count })
+        await until(() => messages.length === count)
+      }
+    }))
+    t.strictSame(clients.flatMap(({ codes }) => codes), [])
+    t.strictSame(Object.keys(app.websock.stats().polling!.responses), ['200'])
   })
 }
 

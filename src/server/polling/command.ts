@@ -14,6 +14,13 @@ export type Command =
   | { readonly name: 'open', readonly subprotocols: string }
   | Transfer
 
+/** How the owner of a connection holds a poll. */
+export interface Hold {
+  readonly ms: number
+  /** False for a poll that shares its socket with too many others. See `SocketUsage`. */
+  readonly hasSocket: boolean
+}
+
 /** Receives the response to a command. */
 export type Respond = (status: number, bytes?: Buffer) => void
 

@@ -10,4 +10,7 @@ export const TUNNEL_BUFFER_BYTES = 4 * 1024 * 1024
  * A stream to a peer across a network that is not a socket, and so has no kernel buffers. Its
  * `write` must not run application code.
  */
-export abstract class Tunnel extends Duplex {}
+export abstract class Tunnel extends Duplex {
+  /** Set by the transport, so that the tunnel can limit what its connection keeps in memory. */
+  user: { readonly retainedBytes: number } | undefined
+}

@@ -12,7 +12,7 @@ import { until } from '../until.ts'
  * nginx does by default, it strips the Upgrade header and buffers responses.
  */
 export async function startNginx (
-  t: Teardown, ports: readonly number[], directives = ''
+  t: Teardown, ports: readonly number[], directives = '', upstreamDirectives = ''
 ): Promise<number> {
   const folder = createFolder(t)
   const port = await findFreePort()
@@ -23,7 +23,10 @@ export async function startNginx (
       access_log off;
       client_body_temp_path ${folder}; proxy_temp_path ${folder}; fastcgi_temp_path ${folder};
       uwsgi_temp_path ${folder}; scgi_temp_path ${folder};
-      upstream app { ${ports.map((each) => `server 127.0.0.1:${each} max_fails=0;`).join(' ')} }
+      upstream app {
+        ${ports.map((each) => `server 127.0.0.1:${each} max_fails=0;`).join(' ')}
+        ${upstreamDirectives}
+      }
       server {
         listen 127.0.0.1:${port};
         location = /nginx-is-ready { return 204; }

@@ -28,15 +28,15 @@ interface Share {
  * largest backlog, so that filling the reserve costs the others nothing.
  */
 export class Backlogs implements TickTask {
+  readonly maxBytes: number
   readonly #loop: EventLoop
-  readonly #maxBytes: number
   readonly #shares = new Map<string, Share>()
   #bytes = 0
 
   constructor (loop: EventLoop) {
     const heapBytes = getHeapStatistics().heap_size_limit - YOUNG_GENERATION_BYTES
     this.#loop = loop
-    this.#maxBytes = Math.max(heapBytes * SHARE_OF_HEAP, MIN_RESERVE_BYTES)
+    this.maxBytes = Math.max(heapBytes * SHARE_OF_HEAP, MIN_RESERVE_BYTES)
   }
 
   get bytes (): number { return this.#bytes }
@@ -48,7 +48,7 @@ export class Backlogs implements TickTask {
     const share = getOrAdd(this.#shares, backlog.key, () => ({ bytes: 0, sizes: new Map() }))
     this.#add(share, bytes - (share.sizes.get(backlog) ?? 0))
     share.sizes.set(backlog, bytes)
-    if (this.#bytes > this.#maxBytes) this.#loop.atEndOfTick(this)
+    if (this.#bytes > this.maxBytes) this.#loop.atEndOfTick(this)
   }
 
   delete (backlog: CountedBacklog): void {
@@ -65,7 +65,7 @@ export class Backlogs implements TickTask {
   }
 
   endTick (): void {
-    while (this.#bytes > this.#maxBytes) {
+    while (this.#bytes > this.maxBytes) {
       const { sizes } = largest([...this.#shares.values()], ({ bytes }) => bytes)
       const [backlog, bytes] = largest([...sizes], ([, size]) => size)
       // The limits of its own connection bound a single backlog.
