@@ -90,6 +90,10 @@ const RETAINED: Readonly<Record<string, (t: Test) => readonly [Handler, Buffer]>
   'a message in its callback': (t) => [{ handleIn: () => never(t) }, LARGE],
   'many small queued messages':
     (t) => [{ handleIn: () => never(t) }, Buffer.concat(Array(1000).fill(text('x'.repeat(750))))],
+  subscriptions: () => [
+    { handleIn: ({ data }, _state, ws) => { ws.subscribe(`room:${data}`) } },
+    Buffer.concat(Array.from({ length: 980 }, (_, room) => text(String(room))))
+  ],
   'a reply': () => [{ handleIn: (_message, _state, ws) => ws.push('x'.repeat(950_000)) }, text('')]
 }
 
