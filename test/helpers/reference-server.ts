@@ -1,3 +1,4 @@
+import type { EventEmitter } from 'node:events'
 import { createServer as createHttpServer, type IncomingMessage } from 'node:http'
 import { createServer as createHttpsServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
@@ -43,6 +44,7 @@ class Reference implements Answering {
   readonly websocket: WebSocket
   readonly life: Life
   #waiting: Work[] = []
+  readonly #infos = new WeakSet<Work>()
   #busy = false
   #end: string | undefined
 
@@ -63,9 +65,13 @@ class Reference implements Answering {
     for (const kind of ['ping', 'pong'] as const) {
       this.websocket.on(kind, (data: Buffer) => record(kind, data, () => answerControl(data, this)))
     }
+    // ws closes for a rejected frame just before it emits 'error', and this library in its turn.
+    const { _receiver: receiver } = this.websocket as unknown as { _receiver: EventEmitter }
+    receiver.prependListener('error', () => { this.websocket.close = () => {} })
     this.websocket.on('error', ({ code = '' }: Error & { code?: string }) => {
-      if (code.startsWith('WS_ERR_')) this.#end ??= `error ${ERROR_CODES[code] ?? 1002}`
-      this.#waiting = []
+      Reflect.deleteProperty(this.websocket, 'close')
+      if (!code.startsWith('WS_ERR_')) this.#waiting = []
+      else this.#reject(ERROR_CODES[code] ?? 1002)
     })
     this.websocket.on('close', (code, reason) => {
       this.life.ended.push(this.#end ?? `remote ${code} ${reason.toString()}`)
@@ -85,9 +91,20 @@ class Reference implements Answering {
     this.#close('normal', code)
   }
 
-  post (info: unknown): void { setImmediate(() => this.#do(() => this.push(info))) }
+  post (info: unknown): void {
+    const work = (): void => this.push(info)
+    this.#infos.add(work)
+    setImmediate(() => this.#do(work))
+  }
+
   pause (): void { this.websocket.pause() }
   resume (): void { this.websocket.resume() }
+
+  /** Closes after the frames that have arrived, but waits for no info behind them. */
+  #reject (code: number): void {
+    this.#waiting.length = this.#waiting.findLastIndex((work) => !this.#infos.has(work)) + 1
+    this.#do(() => this.#close(`error ${code}`, code))
+  }
 
   #close (end: string, code: number): void {
     if (this.websocket.readyState === this.websocket.OPEN) this.#end ??= end

@@ -89,12 +89,7 @@ function agrees (ours: Outcome, ws: Outcome, script: Script): boolean {
 function isRejectedEarlier (ours: Outcome, ws: Outcome, script: Script): boolean {
   if (ours.ended.join() !== 'error 1007') return false
   if (!hasInvalidText(Buffer.concat(script.chunks))) return false
-  // A protocol error drops the messages that wait behind an async handler (the command `A`).
-  const wasBusy = /^(text|binary) A/.test(ours.seen.at(-1) ?? '')
-  const expected = wasBusy ? ws.seen.slice(0, ours.seen.length) : ws.seen
-  if (ours.seen.join() !== expected.join()) return false
-  // ws finds the same error at the end of the text, and may have handled those messages by then.
-  if (ws.ended.join() === 'error 1007') return ws.seen.length > ours.seen.length
+  if (ours.seen.join() !== ws.seen.join()) return false
   return /^(error 100[29]|remote 1006 )$/.test(ws.ended.join())
 }
 
