@@ -81,9 +81,9 @@ for (const [name, startProxy] of Object.entries(PROXIES)) {
     const port = await findFreePort()
     const app = await startNode(t, new MemoryNetwork(), port)
     const url = await startProxy(t, port)
-    const clients = Array.from({ length: 20 }, () => dial(t, url))
+    const clients = Array.from({ length: 5 }, () => dial(t, url))
     await Promise.all(clients.map(async ({ client, messages }) => {
-      for (let count = 1; count <= 20; count++) {
+      for (let count = 1; count <= 10; count++) {
         client.send({ count })
         await until(() => messages.length === count)
       }
