@@ -14,13 +14,18 @@ import { TOPICS, WEEK_MS } from './stored/0.5.0/topics.ts'
 import storedBy122 from './stored/1.2.2/clients.json' with { type: 'json' }
 import storedBy200 from './stored/2.0.0/clients.json' with { type: 'json' }
 import storedBy300 from './stored/3.0.0/clients.json' with { type: 'json' }
+import storedBy400 from './stored/4.0.0/clients.json' with { type: 'json' }
 import { checkPostgres, checkStore } from './stored-checks.ts'
 import { agePostgres, ageRedis, ageSqliteFile, shiftRedisTimes } from './stored-helpers.ts'
 
 // Each of these folders of stored/ has the topics of stored/0.5.0/topics.ts in a SQLite file, in
 // PostgreSQL, and twice in one Redis.
 const FIXTURES = {
-  '0.5.0': storedBy050, '1.2.2': storedBy122, '2.0.0': storedBy200, '3.0.0': storedBy300
+  '0.5.0': storedBy050,
+  '1.2.2': storedBy122,
+  '2.0.0': storedBy200,
+  '3.0.0': storedBy300,
+  '4.0.0': storedBy400
 }
 const REDIS_OPTIONS = { redis: {}, sharded: { prefix: 'präfix:', sharded: true } }
 
