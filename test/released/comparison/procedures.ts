@@ -102,8 +102,6 @@ class User {
     this.#library = library
     this.#report = report
     this.#client = library.connect(`${url}/${name}`, {
-      // The default has changed: see the steps for "Clients" in the changelog.
-      maxWaitMs: 30_000,
       WebSocket: class extends WebSocket {
         constructor (address: string | URL) {
           super(address)
