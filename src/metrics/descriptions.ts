@@ -122,6 +122,8 @@ export const METRICS: readonly Metric[] = [
     ({ gaps }) => gaps),
   engineMetric('engine_publications_lost_total', 'Publications that did not reach the broker',
     ({ lostPublications }) => lostPublications),
+  engineMetric('engine_suspected_crashes_total', 'How often another node fell silent',
+    ({ suspectedCrashes }) => suspectedCrashes),
   metric('engine_backlog', 'Messages of committed transactions that are not in the history yet',
     ['engine'],
     ({ engine }) => engine?.backlog === undefined ? [] : [[engine.backlog, engine.name]], 'max')

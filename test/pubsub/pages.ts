@@ -1,9 +1,10 @@
 import { stringify } from 'node:querystring'
+import { connect, createApi, joinRoom } from '../../src/client/index.ts'
 import { injectWebSocket } from '../../src/testing/index.ts'
 import type { InjectedWebSocket } from '../../src/testing/injected-websocket.ts'
 import { Sender, type Options } from '../helpers/client/sender.ts'
 import type { Teardown } from '../helpers/server.ts'
-import type { Price, Query, ShopNode } from './shop.ts'
+import type { createViews, Price, Query, ShopNode } from './shop.ts'
 
 export type Route = 'plain' | 'reloading' | 'ignoring'
 
@@ -31,6 +32,28 @@ export class Page extends Sender {
   get price (): number | undefined { return this.prices.at(-1) }
   /** The messages that the client has reported as dropped or lost. */
   get failures (): unknown[] { return [...this.dropped, ...this.lost] }
+}
+
+/** What a join shows, and how often it has loaded that. */
+export interface View { price: number | undefined, loads: number }
+
+/** Connects the library's client to `/views`, and returns a function that opens a view on it. */
+export function connectViews (t: Teardown, { app }: ShopNode) {
+  const WebSocket = injectWebSocket(app)
+  const client = connect('ws://localhost/views', { WebSocket, firstWaitMs: 20, maxWaitMs: 2_000 })
+  t.teardown(() => client.close())
+  const api: any = createApi(client)
+  return (path: keyof ReturnType<typeof createViews>, name: string): View => {
+    const view: View = { price: undefined, loads: 0 }
+    joinRoom(api[path], name, {
+      onJoin ({ result }) {
+        view.price = (result as Price).price
+        view.loads++
+      },
+      onMessage (message) { view.price = Math.max(view.price ?? 0, (message as Price).price) }
+    })
+    return view
+  }
 }
 
 /** A client in memory that never reconnects, and has no receipts. */

@@ -37,6 +37,8 @@ export class Shop {
   /** The calls of `handleInfo`, `handleDrain` and `terminate`. */
   readonly events: string[] = []
   readonly connections: Context[] = []
+  /** When a join of `/views` has loaded the price, in ms of `performance.now()`. */
+  readonly loads: number[] = []
   /** Runs in the hook, after its check. */
   afterCheck: () => unknown = () => {}
   /** Runs in `handleDrain`. */
@@ -66,7 +68,8 @@ export async function startNode (t: Teardown, shop: Shop, options: WebsockOption
       '/plain': route({}),
       '/reloading': route({ handleGap: reload }),
       '/ignoring': route({ handleGap () {} }),
-      '/calls': { schema: { websocket: {} }, websocketHandler: { procedures } }
+      '/calls': { schema: { websocket: {} }, websocketHandler: { procedures } },
+      '/views': { schema: { websocket: {} }, websocketHandler: { procedures: createViews(shop) } }
     })
     app.get('/report', async () => {
       await shop.work({ n: 0 })
@@ -147,4 +150,25 @@ export const procedures = {
       await new Promise((resolve) => signal.addEventListener('abort', resolve))
     }
   })
+}
+
+/** Joins with `reloadAfterCrash`, which return the price. The input is the name of a topic. */
+export function createViews (shop: Shop) {
+  const view = (hold: (name: string, call: any) => Promise<unknown>) => procedure.join({
+    ...schemas,
+    reloadAfterCrash: true,
+    async handler (name, call) {
+      await hold(name, call)
+      shop.loads.push(performance.now())
+      return { price: shop.price }
+    }
+  })
+  return {
+    watch: view((name, call) => call.subscribe(name)),
+    hold: view((name, call) => call.revokeOn(name)),
+    tail: view((name, call) => call.follow(kept(name))),
+    all: view((name, call) => Promise.all([
+      call.subscribe(name), call.subscribe('other'), call.revokeOn(name), call.follow(kept('log'))
+    ]))
+  }
 }
