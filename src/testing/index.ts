@@ -1,6 +1,7 @@
 export { connect } from './connect.ts'
 export { drive } from './drive.ts'
 export { injectWebSocket } from './inject-websocket.ts'
+export { simulateRemoteCrash } from './simulate-remote-crash.ts'
 export { ReplyError } from '../wire/reply.ts'
 
 export type { ConnectOptions } from './connect.ts'
