@@ -55,7 +55,7 @@ export const watch: FastifyPluginAsyncTypebox<{ network: Network }> = async (app
       },
       // Never called: every message fails the schema, and closes the connection with 1008.
       handleIn () {},
-      // Keeps the page connected after a broker outage. The next refresh updates its games.
+      // Keeps the page connected after a loss between nodes. The next refresh updates its games.
       handleGap: (_gap, _shown, ws) => ws.push({ event: 'gap' }),
       handleInfo (info, shown, ws) {
         if (info.event === 'refresh') return ws.push(diff(shown, network, network.games))

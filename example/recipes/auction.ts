@@ -56,6 +56,7 @@ export const auction: FastifyPluginAsyncTypebox<AuctionOptions> = async (app, op
     input: Type.Object({ id: Name }),
     output: Lot,
     message: Lot,
+    reloadAfterCrash: true,
     async handler ({ id }, call) {
       // Subscribe before reading, so that no change falls between the two.
       await call.subscribe(`lot ${id}`)

@@ -14,6 +14,7 @@ export const comments = {
     input: OnCard,
     output: z.array(Comment),
     message: Comment,
+    reloadAfterCrash: true,
     async handler (address, { server, subscribe }) {
       // The topic is named after the card alone, so first check that it is on this board.
       const card = await server.store.loadCard(address)

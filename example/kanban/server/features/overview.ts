@@ -14,6 +14,7 @@ export const overview = {
   changes: procedure.join({
     description: 'Names the queries to fetch again when your boards or their counts change.',
     message: Refetch,
+    reloadAfterCrash: true,
     handler: (_input, { state, subscribe }) => subscribe(queriesOf(state.user))
   })
 }
