@@ -1,5 +1,6 @@
-// The examples that have nothing to reload keep their connections after a broker outage.
+// The examples with a `handleGap` keep their connections after an outage or a crash.
 import t from 'tap'
+import { loadBuilt } from '../helpers/built.ts'
 import { connect } from '../helpers/client.ts'
 import { buildPluginApp, createNetwork } from '../helpers/example/plugins.ts'
 import { listen, type App } from '../helpers/server.ts'
@@ -14,6 +15,7 @@ interface Example {
 const EXAMPLES: Record<string, Example> = {
   'a game of Gossip': { file: 'gossip/gossip', options: { games: [] }, path: '/socket' },
   'the page of Gossip': { file: 'gossip/gossip', options: { games: [] }, path: '/ws/gossip' },
+  'a user of the chat': { file: 'chat/chat', path: '/ws/chat/lobby?nick=ann' },
   'a device': {
     file: 'recipes/device-gateway',
     options: { isDeviceToken: async () => true },
@@ -34,6 +36,7 @@ for (const [name, { file, options = {}, path }] of Object.entries(EXAMPLES)) {
     const control = await connect(t, url('/control'))
     await until(() => app.websock.ready())
 
+    await loadBuilt('fastify-websock/testing').simulateRemoteCrash(app)
     network.goDown()
     network.goUp()
     t.strictSame(await control.closed, { code: 1012, reason: 'messages missed' })

@@ -3,6 +3,7 @@ import t, { type Test } from 'tap'
 import websock, { type WebsockOptions } from '../../src/index.ts'
 import { websockMetrics } from '../../src/metrics/index.ts'
 import { MemoryNetwork } from '../../src/testing/engines/index.ts'
+import { simulateRemoteCrash } from '../../src/testing/index.ts'
 import { ask, connect, refused } from '../helpers/client.ts'
 import { exactTest as test } from '../helpers/frozen-clock.ts'
 import { connectManually } from '../helpers/manual-link.ts'
@@ -34,6 +35,7 @@ void t.test('exposes the counters of stats() with bounded labels', async (t) => 
   await refused(url('/secret'))
   await until(() => app.websock.connections.size === 1 &&
     app.websock.stats().routes['/rooms/:room']?.connections.closing === 0, 'no end')
+  await simulateRemoteCrash(app)
   const text = await registry.metrics()
   for (const line of [
     '# TYPE websocket_connections gauge',
@@ -48,7 +50,8 @@ void t.test('exposes the counters of stats() with bounded labels', async (t) => 
     'websocket_callbacks_total{route="/rooms/:room",callback="handleIn"} 1',
     'websocket_peers_slow 0',
     'websocket_presence_entries{origin="here"} 0',
-    'websocket_engine_ready{engine="memory"} 1'
+    'websocket_engine_ready{engine="memory"} 1',
+    'websocket_engine_suspected_crashes_total{engine="memory"} 1'
   ]) t.ok(text.split('\n').includes(line), line)
   t.notMatch(text, /secret/)
   const sent = /^websocket_messages_sent_total\{[^}]*\} 2$/m

@@ -16,6 +16,8 @@ const MISTAKES: ReadonlyArray<readonly [Method, argument: unknown, problem: stri
   ['stream', { handler, output: typed() }, 'unknown option `output`'],
   ['mutation', { handler, input: null }, '`input` must be a schema, got null'],
   ['mutation', { handler, concurrent: 'yes' }, '`concurrent` must be'],
+  ['stream', { handler, reloadAfterCrash: true }, 'unknown option `reloadAfterCrash`'],
+  ['join', { handler, reloadAfterCrash: 'yes' }, '`reloadAfterCrash` must be'],
   ['join', { handler, errors: { FULL: undefined } }, '`errors` must be an object with a schema'],
   ['stream', { handler, stallTimeoutMs: 0 }, '`stallTimeoutMs` must be a number from 1'],
   ['stream', { handler, stallTimeoutMs: '5' }, '`stallTimeoutMs` must be a number from 1'],

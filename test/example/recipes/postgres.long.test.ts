@@ -3,7 +3,7 @@ import t from 'tap'
 import { createFolder } from '../../helpers/brokers.ts'
 import { startPostgres } from '../../helpers/brokers/postgres.ts'
 import { skipWithout } from '../../helpers/browser.ts'
-import { loadExample } from '../../helpers/built.ts'
+import { loadBuilt, loadExample } from '../../helpers/built.ts'
 import { sendJson } from '../../helpers/client.ts'
 import {
   apiOf, joinRoom, openClient, untilClosed, type AnyClient
@@ -173,6 +173,17 @@ void t.test('auction: a watcher gets the current lot after a reconnect', { skip 
   proxy.disconnect()
   await bid(openBidder(t, server, 'bob'), 10)
   proxy.reconnect()
+  await until(() => room.joins.length === 2)
+  t.match(room.joins[1]?.result, { price: 10, bidder: 'bob' })
+})
+
+void t.test('auction: a watcher gets a change that a crash has cut off', { skip }, async (t) => {
+  const server = await startAuction(t)
+  const room = await joinRoom(openBidder(t, server, 'ann'), WATCH)
+  // It shares no broker with the first, so its broadcast is lost.
+  const crashed = await startPlugin(t, 'recipes/auction', { options: { db: server.db } })
+  await bid(openBidder(t, crashed, 'bob'), 10)
+  await loadBuilt('fastify-websock/testing').simulateRemoteCrash(server.app)
   await until(() => room.joins.length === 2)
   t.match(room.joins[1]?.result, { price: 10, bidder: 'bob' })
 })
