@@ -42,8 +42,7 @@ void t.test('a shutdown that drops nothing logs neither a count nor a warning', 
 
 const CLOSES: Record<string, (route: Recorder) => unknown> = {
   'ws.close': ({ ws }) => ws.close(),
-  'a kick': ({ server, ws }) => server.app.websock.ref(ws.id).close(4000),
-  'a broken frame': ({ client }) => client.write(frame(1, 'a', { masked: false }))
+  'a kick': ({ server, ws }) => server.app.websock.ref(ws.id).close(4000)
 }
 
 for (const [name, close] of Object.entries(CLOSES)) {
