@@ -24,7 +24,10 @@ export async function simulateRemoteCrash (app: Pick<FastifyInstance, 'server'>)
   const { suspicions } = internals.topics.losses
   if (suspicions === undefined) return
   suspicions.report('simulated')
-  const round = suspicions.createRound(performance.now())
+  const planning = suspicions.planRound(performance.now())
+  let slice = planning.next()
+  while (slice.done !== true) slice = planning.next()
+  const round = slice.value
   while (!round.isOver) {
     if (round.step()) await turn()
     else await new Promise<void>((resolve) => after(STEP_MS, resolve))

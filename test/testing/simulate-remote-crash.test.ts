@@ -70,6 +70,14 @@ exactTest('needs no timer of the app, for any number of connections', async (t) 
   t.strictSame(pages.map(({ sent }) => sent), pages.map(() => [0]))
 })
 
+void t.test('reaches each of more listeners than one slice of the planning has', async (t) => {
+  const { app } = await start(t)
+  const calls = Array.from({ length: 4_500 }, () => 0)
+  for (const n of calls.keys()) app.websock.subscribe(`room ${n}`, { handleGap () { calls[n]!++ } })
+  await simulateRemoteCrash(app)
+  t.strictSame(new Set(calls), new Set([1]))
+})
+
 void t.test('does nothing with `remoteGaps: false`', async (t) => {
   const { app } = await start(t, { remoteGaps: false })
   const page = await connect(app, '/score')
