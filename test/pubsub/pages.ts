@@ -46,8 +46,9 @@ export function connectViews (t: Teardown, { app }: ShopNode) {
   return (path: keyof ReturnType<typeof createViews>, name: string): View => {
     const view: View = { price: undefined, loads: 0 }
     joinRoom(api[path], name, {
-      onJoin ({ result }) {
-        view.price = (result as Price).price
+      onJoin ({ recovered, result }) {
+        // Like `useJoin`, it keeps its value if the missed messages are replayed.
+        if (!recovered) view.price = (result as Price).price
         view.loads++
       },
       onMessage (message) { view.price = Math.max(view.price ?? 0, (message as Price).price) }

@@ -41,6 +41,8 @@ export class Shop {
   readonly loads: number[] = []
   /** Runs in the hook, after its check. */
   afterCheck: () => unknown = () => {}
+  /** Runs in the `handleGap` of `/reloading`, after it has read the price. */
+  afterReload: () => unknown = () => {}
   /** Runs in `handleDrain`. */
   onDrain: () => void = () => {}
   /** What the handler does for a job. */
@@ -62,7 +64,11 @@ export async function startNode (t: Teardown, shop: Shop, options: WebsockOption
     preHandler: createCheck(shop),
     websocketHandler: { ...createHandler(shop), ...callbacks }
   })
-  const reload = (_gap: unknown, _state: unknown, ws: Context) => ws.push({ price: shop.price })
+  async function reload (_gap: unknown, _state: unknown, ws: Context) {
+    const { price } = shop
+    await shop.afterReload()
+    return ws.push({ price })
+  }
   const server = await startServer(t, (app) => {
     addUntyped(app, {
       '/plain': route({}),

@@ -56,6 +56,61 @@ clusterTest('nothing else notices a crash', { log: true }, async (t, cluster) =>
   t.strictSame(reader.websock.presence('room').map(({ key }) => key), ['ann'])
 })
 
+clusterTest('a broadcast does not overtake what `handleGap` has loaded', {}, async (t, cluster) => {
+  const { writer, reader } = await cluster.startTwo()
+  const page = await cluster.open(reader, 'reloading', PRICE)
+  cluster.shop.afterReload = () => cluster.shop.raisePrice(reader)
+  crash(cluster, writer)
+  await cluster.pass(ROUND_MS)
+  t.strictSame(page.prices, [0, 1, 2])
+})
+
+clusterTest('a `handleGap` that fails closes nothing, and is repeated', {}, async (t, cluster) => {
+  const { writer, reader } = await cluster.startTwo()
+  const page = await cluster.open(reader, 'reloading', PRICE)
+  let calls = 0
+  cluster.shop.afterReload = () => {
+    if (++calls <= 2) throw new Error('the database is unavailable')
+  }
+  crash(cluster, writer)
+  await cluster.pass(ROUND_MS)
+  t.strictSame([calls, page.prices], [1, [0]])
+  t.ok(reader.logs.some(({ err }) => err?.message === 'the database is unavailable'))
+  await cluster.pass(200_000)
+  t.strictSame([calls, page.prices, page.ends], [3, [0, 1], []])
+})
+
+clusterTest('a `handleGap` that denies access still closes', {}, async (t, cluster) => {
+  const { writer, reader } = await cluster.startTwo()
+  const client = await cluster.openPlain(reader, 'reloading', PRICE)
+  cluster.shop.afterReload = () => {
+    throw Object.assign(new Error('removed'), { statusCode: 403 })
+  }
+  crash(cluster, writer)
+  await cluster.pass(ROUND_MS)
+  t.match(client.end, /^1011/)
+})
+
+clusterTest('a `handleGap` that fails after a known loss still closes', {}, async (t, cluster) => {
+  const { reader } = await cluster.startTwo()
+  const client = await cluster.openPlain(reader, 'reloading', PRICE)
+  cluster.shop.afterReload = () => { throw new Error('the database is unavailable') }
+  reader.link.disconnect()
+  await cluster.pass(2_000)
+  reader.link.reconnect()
+  await cluster.pass(ROUND_MS)
+  t.match(client.end, /^1011/)
+})
+
+clusterTest('a join with history is not recovered', { log: true }, async (t, cluster) => {
+  const { writer, reader } = await cluster.startTwo()
+  const view = connectViews(t, reader)('tail', 'news')
+  await cluster.until(() => view.loads === 1)
+  crash(cluster, writer)
+  await cluster.until(() => view.loads === 2)
+  t.equal(view.price, 1)
+})
+
 clusterTest('the crash of a server without WebSocket routes counts', {}, async (t, cluster) => {
   const { reader } = await cluster.startTwo()
   const api = await cluster.addJob()

@@ -29,6 +29,8 @@ export class SystemItem implements ConnectionItem {
   readonly callback: (typeof SYSTEM_CALLBACKS)[SystemMessage['type']]
   /** Calls `done` of every gap that was coalesced into this item. */
   done: (() => void) | undefined
+  /** Set if every gap that was coalesced into this item is only suspected. */
+  retry: (() => void) | undefined
   readonly #pending: PendingSystemItems
   #info: SystemMessage['info']
   /** The coalesced presence diffs. Undefined until a second diff arrives. */
@@ -39,7 +41,9 @@ export class SystemItem implements ConnectionItem {
     this.#pending = pending
     this.callback = SYSTEM_CALLBACKS[message.type]
     this.#info = message.info
-    if (message.type === 'gap') this.done = message.done
+    if (message.type !== 'gap') return
+    this.done = message.done
+    this.retry = message.retry
   }
 
   get input (): SystemMessage['info'] {
@@ -70,9 +74,10 @@ export class SystemItem implements ConnectionItem {
   }
 
   /** Keeps the gap that started earlier, which covers the other. */
-  #mergeGap ({ info, done }: SystemMessage & { type: 'gap' }): void {
+  #mergeGap ({ info, done, retry }: SystemMessage & { type: 'gap' }): void {
     const { done: first } = this
     this.done = () => { first?.(); done?.() }
+    this.retry &&= retry
     if (info.ms > (this.#info as GapInfo).ms) this.#info = info
   }
 

@@ -69,6 +69,12 @@ export class Membership implements TopicMember {
     if (callbackRuns) this.#connection.deferredSends.topics.add(topic)
   }
 
+  /** Defers the broadcasts of all its topics until the running callback's result. */
+  holdAllTopics (): void {
+    const { deferredSends, route } = this.#connection
+    for (const topic of route.topics.topicsOf(this)) deferredSends.topics.add(topic)
+  }
+
   /** Also revokes the joins and streams that hold the topic. */
   unsubscribe (topic: string): void {
     this.#connection.pendingSends?.topics.withdraw(topic)

@@ -23,6 +23,8 @@ interface Gap {
   /** The missing topic at which the last search stopped, and the topics after it. */
   search: { readonly topic: string, readonly rest: Iterator<string> } | undefined
   readonly onNotify: (() => void) | undefined
+  /** Set while the loss is only suspected. */
+  retry: (() => void) | undefined
 }
 
 /**
@@ -56,16 +58,26 @@ export class Gaps<S extends Notified> {
   /** Of two gaps, the earlier start counts. `onNotify` runs when it is the subscriber's turn. */
   add (subscriber: S, since: number, onNotify?: () => void): void {
     if (!this.extend(subscriber, since)) {
-      this.#gaps.set(subscriber, { since, search: undefined, onNotify })
+      this.#gaps.set(subscriber, { since, search: undefined, onNotify, retry: undefined })
     }
     this.#changed.add(subscriber)
   }
 
-  /** Makes the subscriber's gap reach back to `since`. Returns false if it has none. */
+  /** Like `add`, for a loss that is only suspected. `retry` runs if `handleGap` fails. */
+  addSuspected (subscriber: S, since: number, retry: () => void): void {
+    const gap = this.#gaps.getOrInsertComputed(subscriber, () =>
+      ({ since, search: undefined, onNotify: undefined, retry }))
+    gap.since = Math.min(since, gap.since)
+    this.#changed.add(subscriber)
+  }
+
+  /** Adds a known loss to the subscriber's gap. Returns false if it has none. */
   extend (subscriber: S, since: number): boolean {
     const gap = this.#gaps.get(subscriber)
-    if (gap !== undefined) gap.since = Math.min(since, gap.since)
-    return gap !== undefined
+    if (gap === undefined) return false
+    gap.since = Math.min(since, gap.since)
+    gap.retry = undefined
+    return true
   }
 
   /**
@@ -119,8 +131,8 @@ export class Gaps<S extends Notified> {
     const slot = setTimeout(done, reconnects ? RECONNECT_SLOT_MS : SLOT_TIMEOUT_MS).unref()
     // A getter, because the notification may wait in the mailbox while the gap grows older.
     const info = { get ms () { return Math.ceil(performance.now() - gap.since) } }
-    const hasBegun =
-      reconnects ? subscriber.reconnect?.() : subscriber.notify({ type: 'gap', info, done })
+    const message = { type: 'gap', info, done, retry: gap.retry } as const
+    const hasBegun = reconnects ? subscriber.reconnect?.() : subscriber.notify(message)
     if (hasBegun === true) this.#slots.add(slot)
     else clearTimeout(slot)
   }
