@@ -30,3 +30,12 @@ export async function findApi (app: FastifyInstance): Promise<TestApi<typeof use
 export async function open (app: FastifyInstance): Promise<Array<TestConnection<any, any>>> {
   return [await connect<typeof users>(app, '/users'), await connect<typeof notes>(app, '/notes')]
 }
+
+type Reply = { event: 'error', message: string } | { id: number, status: 'ok' | 'error' }
+
+// `event` decides where a message has the value there, although another field has it too.
+export async function readError (client: TestConnection<Reply, never>): Promise<void> {
+  expectType<string>()((await client.next('error')).message)
+  // @ts-expect-error -- no message has this value
+  await client.next('missing')
+}
