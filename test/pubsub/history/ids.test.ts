@@ -140,22 +140,27 @@ async function startWithOlderRoute (t: Test, websock?: WebsockOptions) {
   return { node, older: await join(t, node, '/older') }
 }
 
-for (const hasEngine of [false, true]) {
-  const where = hasEngine ? 'with an engine' : 'without an engine'
-  void t.test(`a route's schema does not reject a broadcast with an id, ${where}`, async (t) => {
-    const websock = hasEngine ? { engine: new MemoryNetwork().createEngine() } : {}
-    const { node, older } = await startWithOlderRoute(t, websock)
-    const newer = await join(t, node, '/rooms/a')
-    for (const n of [1, 2]) t.type(await node.broadcastOnce(n, n, 'new'), 'string')
-    await node.broadcastOnce(3, 3)
-    t.strictSame(await readNumbers(newer, 3), [1, 2, 3])
-    t.strictSame(await readNumbers(older, 1), [3])
-    t.equal(logsMatching(node, /cannot be sent to some of its followers/).length, 1)
-  })
-}
+const withEngine = () => ({ engine: new MemoryNetwork().createEngine() })
+
+void t.test("with an engine, a route's schema rejects no broadcast with an id", async (t) => {
+  const { node, older } = await startWithOlderRoute(t, withEngine())
+  const newer = await join(t, node, '/rooms/a')
+  for (const n of [1, 2]) t.type(await node.broadcastOnce(n, n, 'new'), 'string')
+  await node.broadcastOnce(3, 3)
+  t.strictSame(await readNumbers(newer, 3), [1, 2, 3])
+  t.strictSame(await readNumbers(older, 1), [3])
+  t.equal(logsMatching(node, /cannot be sent to some of its followers/).length, 1)
+})
+
+void t.test('without an engine it does, so that a corrected retry can use the id', async (t) => {
+  const { node, older } = await startWithOlderRoute(t)
+  t.throws(() => node.broadcastOnce(1, 'id', 'new'), { code: 'FST_WEBSOCK_UNSENDABLE' })
+  await node.broadcastOnce(1, 'id')
+  t.strictSame(await readNumbers(older, 1), [1])
+})
 
 void t.test("a route's schema rejects a broadcast without an id, and an append", async (t) => {
-  const { node, older } = await startWithOlderRoute(t)
+  const { node, older } = await startWithOlderRoute(t, withEngine())
   t.throws(() => node.broadcastOnce(1, undefined, 'new'), { code: 'FST_WEBSOCK_UNSENDABLE' })
   older.send('line')
   t.equal((await older.closed).code, 1011)
@@ -163,7 +168,7 @@ void t.test("a route's schema rejects a broadcast without an id, and an append",
 })
 
 void t.test('a broadcast with an id throws for a value that would arrive as null', async (t) => {
-  const node = await startRooms(t)
+  const { node } = await startWithOlderRoute(t, withEngine())
   await join(t, node, '/rooms/a')
   t.throws(() => node.broadcastOnce(NaN, 'id'), { code: 'FST_WEBSOCK_UNSENDABLE', message: /NaN/ })
   t.strictSame(await readHistory(t, node), [])
