@@ -1,3 +1,5 @@
+import { once } from 'node:events'
+import { createServer, type AddressInfo } from 'node:net'
 import { Cluster, Redis as Ioredis } from 'ioredis'
 import { createClient, createCluster, createSentinel } from 'redis'
 import t, { type Test } from 'tap'
@@ -129,6 +131,22 @@ void t.test('with ioredis, a busy server does not change the database', { skip }
   t.equal(await node.app.websock.engineReady(), true)
   await node.emit('a', 1)
   t.strictSame((await admin.ask<string>('INFO', 'keyspace')).match(/^db\d+/gm), ['db1'])
+})
+
+void t.test('with ioredis, a full server is not taken for a refused database', async (t) => {
+  // Redis closes such a connection immediately, so the client only sometimes reads this reply.
+  const server = createServer((socket) => {
+    socket.once('data', () => socket.end('-ERR max number of clients reached\r\n'))
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => server.close())
+  const { port } = server.address() as AddressInfo
+  // With this protocol, SELECT is the first command.
+  const client = new Ioredis(port, '127.0.0.1', { db: 1, protocol: 2, lazyConnect: true })
+  const { logs } = await startRooms(t, { engine: redisEngine(client) })
+  const findReport = () => logs.find(({ err }) => err?.message.includes('max number'))
+  await until(() => findReport() !== undefined)
+  t.hasStrict(findReport(), { level: 40, err: { message: 'ERR max number of clients reached' } })
 })
 
 void t.test('the database number is read from each kind of client', async (t) => {
