@@ -1,5 +1,5 @@
 /*
- * A reference in an outgoing schema has one target, whether the message is copied or serialized.
+ * A reference has one target, whether a message is validated, copied or serialized.
  * `FUZZ_SEED` and `FUZZ_RUNS` select other and more schemas.
  */
 import SerializerSelector from '@fastify/fast-json-stringify-compiler'
@@ -7,6 +7,7 @@ import { decode, encode } from '@msgpack/msgpack'
 import t, { type Test } from 'tap'
 import { Type } from 'typebox'
 import { connect } from '../../helpers/client.ts'
+import { procedure, start } from '../../helpers/procedures/server.ts'
 import { randomFrom, runs } from '../../helpers/random.ts'
 import { CAMPAIGN } from '../../helpers/scale.ts'
 import { addUntyped, startServer } from '../../helpers/server.ts'
@@ -47,6 +48,11 @@ async function sendAll (t: Test, send: object, messages: readonly object[], setu
   await client.closed
   return client.received.map((frame) =>
     typeof frame === 'string' ? JSON.parse(frame) : decode(frame))
+}
+
+async function serveValidation (t: Test, input: object) {
+  const { peer } = await start(t, { check: procedure.query({ input, handler: () => 'valid' }) })
+  return async (value: object) => (await peer.ask('check', value)).result === 'valid'
 }
 
 function objectOf (properties: object, more: object = {}): Schema {
@@ -91,6 +97,48 @@ void t.test('one object with `#` refers to each of the types that use it', async
   const expected = { ...team, count: 1, manager: { reports: [{ name: 'cy' }] } }
   const received = await sendAll(t, send, onBothPaths({ ...team, manager: team }))
   t.strictSame(received, [expected, expected])
+})
+
+/** Uses one union with `#` in a profile, which needs an `email`, and in its manager. */
+function buildProfileWithMentors (): Schema {
+  const mentor = {
+    anyOf: [
+      Type.Object({ kind: Type.Literal('person'), person: { $ref: '#' } }),
+      Type.Object({ kind: Type.Literal('nobody') })
+    ]
+  }
+  const manager = objectOf({ name: text, mentor }, { $id: 'manager' })
+  const properties = { name: text, email: text, count, mentor, manager }
+  return objectOf(properties, { $id: 'profile', required: ['email'] })
+}
+
+const WITH_EMAIL = { mentor: { kind: 'person', person: { name: 'cy', email: 'cy@example.com' } } }
+const WITHOUT_EMAIL = { mentor: { kind: 'person', person: { name: 'cy' } } }
+
+void t.test('one union with `#` is sent as each of the types that use it', async (t) => {
+  const messages = onBothPaths({ email: '', ...WITH_EMAIL, manager: WITH_EMAIL })
+  const expected = { email: '', count: 1, ...WITH_EMAIL, manager: WITHOUT_EMAIL }
+  t.strictSame(await sendAll(t, buildProfileWithMentors(), messages), [expected, expected])
+})
+
+void t.test('one union with `#` is validated as each of the types that use it', async (t) => {
+  const isValid = await serveValidation(t, buildProfileWithMentors())
+  t.equal(await isValid({ email: '', ...WITH_EMAIL, manager: WITHOUT_EMAIL }), true)
+  t.equal(await isValid({ email: '', ...WITHOUT_EMAIL }), false)
+})
+
+void t.test('one pointer is the discriminator of each member that uses it', async (t) => {
+  const event = { $ref: '#/definitions/event' }
+  const buildMember = (name: string) => objectOf({ event, [name]: text }, {
+    $id: name, required: ['event'], definitions: { event: { type: 'string', const: name } }
+  })
+  const gone = Type.Object({ event: Type.Literal('gone') })
+  const buildUnion = () => ({ anyOf: [buildMember('say'), buildMember('nick'), gone] })
+  const messages = [{ event: 'say', say: 'Hello' }, { event: 'nick', nick: 'ann' }]
+  t.strictSame(await sendAll(t, buildUnion(), messages), messages)
+  const isValid = await serveValidation(t, buildUnion())
+  for (const message of messages) t.equal(await isValid(message), true)
+  t.equal(await isValid({ event: 'nick', nick: 1 }), false)
 })
 
 void t.test('a pointer that its own type lacks is looked up in the outermost schema', async (t) => {

@@ -115,6 +115,14 @@ for (const [name, setup] of Object.entries<Setup>(SETUPS)) {
   })
 }
 
+void t.test('the limit applies to a list that is recursive in only one of its uses', async (t) => {
+  const tags = { ...objectOf({ children }), $id: 'tags', definitions: { node: { type: 'string' } } }
+  const node = { properties: { tags }, anyOf: [toMember('a'), toMember('b')] }
+  const ask = await serve(t, {}, [recursive(node)])
+  const wrap = (child: unknown) => ({ children: [child], a: 1, b: 1 })
+  t.match((await ask(0, nest(16, wrap, 0))).error.message, TOO_COMPLEX)
+})
+
 void t.test('`uniqueItems` applies if a compiler uses TypeBox only for other URLs', async (t) => {
   const ajv = new Ajv()
   const setCompiler = (app: FastifyInstance) => app.setValidatorCompiler<TSchema>((route) => {

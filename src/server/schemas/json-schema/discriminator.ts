@@ -1,3 +1,4 @@
+import { LocatedMap } from './located-map.ts'
 import { conjunctsOf, enter, type Located } from './references.ts'
 import { alternativesOf, toObject, type SchemaObject } from './subschemas.ts'
 
@@ -89,11 +90,12 @@ function hasOnlyStrings ({ groups }: Discriminator): boolean {
  */
 class FieldSearch {
   /** For each schema, the results by `levels`. */
-  readonly #cache = new Map<SchemaObject, Fields[]>()
+  readonly #cache = new LocatedMap<Fields[]>()
 
   /** @param levels How many levels of properties and items to search. */
   fieldsOf (located: Located, levels: number): Fields {
-    const byLevels = this.#cache.getOrInsert(located.schema, [])
+    const byLevels = this.#cache.get(located) ?? []
+    this.#cache.set(located, byLevels)
     return (byLevels[levels] ??= this.#search(located, levels, []))
   }
 

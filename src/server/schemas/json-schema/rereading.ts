@@ -1,4 +1,5 @@
 import { childrenOf, findNestedUnion, isRecursive, reachableFrom } from './bundle.ts'
+import { LocatedMap } from './located-map.ts'
 import { conjunctsOf, enter, type Located } from './references.ts'
 import { forEachChild } from './subschemas.ts'
 import { flatten } from './union.ts'
@@ -33,14 +34,14 @@ export function mayReread (root: Located): boolean {
 }
 
 function buildReachesCycle (): Test {
-  const known = new Map<object, boolean>()
+  const known = new LocatedMap<boolean>()
   return function reachesCycle (part): boolean {
-    if (!known.has(part.schema)) {
+    if (known.get(part) === undefined) {
       // To meet it again during this search is to find a cycle.
-      known.set(part.schema, true)
-      known.set(part.schema, childrenOf(part).some(reachesCycle))
+      known.set(part, true)
+      known.set(part, childrenOf(part).some(reachesCycle))
     }
-    return known.get(part.schema) === true
+    return known.get(part) === true
   }
 }
 
