@@ -1,4 +1,5 @@
 import websock from '../../../src/index.ts'
+import { collectGarbage } from '../../helpers/memory.ts'
 import { buildApp, echo, startServer } from '../../helpers/server.ts'
 import { gate } from '../../helpers/until.ts'
 import { clusterTest } from '../memory-cluster.ts'
@@ -294,6 +295,20 @@ clusterTest('`remoteGaps: false` turns it all off', {}, async (t, cluster) => {
   await cluster.pass(ROUND_MS)
   t.strictSame([views, rounds, countCrashes(reader)], [[{ price: 0, loads: 1 }], [], 0])
 })
+
+clusterTest('the pause after a round retains no subscriber that has left', {},
+  async (t, cluster) => {
+    const { writer, reader } = await cluster.startTwo()
+    let calls = 0
+    const listener = new WeakRef({ handleGap () { calls++ } })
+    reader.websock.subscribe('price', listener.deref()!)
+    crash(cluster, writer)
+    await cluster.pass(ROUND_MS)
+
+    reader.websock.unsubscribe('price', listener.deref()!)
+    await collectGarbage()
+    t.strictSame([calls, listener.deref()], [1, undefined])
+  })
 
 clusterTest('a closed app runs no further round', {}, async (t, cluster) => {
   const { writer, reader } = await cluster.startTwo()
