@@ -60,6 +60,21 @@ clusterTest('a large round of listeners and joins is spread over at most 30 s', 
     t.ok(loads.at(-1)! - loads[0]! <= 30_000, 'although no listener ever finishes')
   })
 
+clusterTest('views that open during the turn of the listeners do not prolong the round', {},
+  async (t, cluster) => {
+    const { writer, reader } = await cluster.startTwo()
+    const starts: number[] = []
+    for (const n of countUp(200)) {
+      reader.websock.subscribe(`room ${n}`, { handleGap () { starts.push(performance.now()) } })
+    }
+    writer.link.disconnect()
+    await cluster.until(() => starts.length > 0)
+    const views = await openViews(t, cluster, reader, 150)
+    await cluster.until(() => views.every(({ loads }) => loads === 2))
+    t.ok(performance.now() - starts[0]! <= 30_000)
+    t.equal(peakOf(cluster.shop.loads), 20)
+  })
+
 clusterTest('reloads that stall their nodes do not feed on themselves', {}, async (t, cluster) => {
   const nodes = Object.values(await cluster.startTwo())
   const stall = ({ link }: LinkedNode): void => {

@@ -194,6 +194,28 @@ clusterTest('connections wait for a listener that refills their cache', {}, asyn
   t.strictSame(page.prices, [0, 7])
 })
 
+clusterTest('a view that opens while a listener refills its cache reloads', {},
+  async (t, cluster) => {
+    const { writer, reader } = await cluster.startTwo()
+    const refill = gate()
+    let isRefilling = false
+    reader.websock.subscribe('price', {
+      async handleGap () {
+        isRefilling = true
+        await refill.opened
+        cluster.shop.price = 7
+      }
+    })
+    writer.link.disconnect()
+    await cluster.until(() => isRefilling)
+    const page = await cluster.open(reader, 'reloading', PRICE)
+    const views = await openViews(t, cluster, reader, 1)
+
+    refill.open()
+    await cluster.pass(ROUND_MS)
+    t.strictSame([page.prices, views], [[0, 7], [{ price: 7, loads: 2 }]])
+  })
+
 for (const first of ['crash', 'outage']) {
   clusterTest(`the calls of a slow listener do not overlap: ${first} first`, {},
     async (t, cluster) => {
