@@ -309,6 +309,21 @@ clusterTest('the gap reaches back to an outage whose losses were never announced
     t.ok(starts[0]! <= lostAt && starts[0]! > lostAt - 10_000)
   })
 
+clusterTest('the gap includes a commit that preceded the last heartbeats', {},
+  async (t, cluster) => {
+    const { writer, reader } = await cluster.startTwo()
+    const starts: number[] = []
+    reader.websock.subscribe('price', {
+      handleGap ({ ms }) { starts.push(performance.now() - ms) }
+    })
+    await cluster.pass(ROUND_MS)
+    const storedAt = performance.now()
+    await cluster.pass(4_000)
+    writer.link.disconnect()
+    await cluster.pass(ROUND_MS)
+    t.strictSame(starts.map((start) => start <= storedAt), [true])
+  })
+
 clusterTest('`remoteGaps: false` turns it all off', {}, async (t, cluster) => {
   const { writer, reader } = await cluster.startTwo({ remoteGaps: false })
   const views = await openViews(t, cluster, reader, 1)
@@ -332,7 +347,7 @@ clusterTest('the pause after a round retains no subscriber that has left', {},
     t.strictSame([calls, listener.deref()], [1, undefined])
   })
 
-clusterTest('a closed app runs no further round', {}, async (t, cluster) => {
+clusterTest('a closed app runs no further round, and starts no timer', {}, async (t, cluster) => {
   const { writer, reader } = await cluster.startTwo()
   const api = await cluster.addJob()
   const rounds = recordRounds(reader)
@@ -340,7 +355,9 @@ clusterTest('a closed app runs no further round', {}, async (t, cluster) => {
   await cluster.pass(ROUND_MS)
   crash(cluster, api)
   await cluster.pass(ROUND_MS)
-  await cluster.finish(reader.app.close())
+  await cluster.finish(Promise.all([writer, api, reader].map(({ app }) => app.close())))
+  const timers = t.capture(globalThis, 'setTimeout', setTimeout)
   await cluster.pass(60_000)
-  t.strictSame(rounds, [20])
+  timers.restore()
+  t.strictSame([rounds, timers.calls.length], [[20], 0])
 })
