@@ -116,6 +116,8 @@ function membersOf (file: string, ...types: string[]): string[] {
       ? membersOfLiterals(declaration.type)
       : [...declaration.members]
     return members
+      // The published declarations lack these.
+      .filter((member) => !member.getFullText(source).includes('@internal'))
       .flatMap(({ name }) => name !== undefined && ts.isIdentifier(name) ? [name.text] : [])
   })
 }
