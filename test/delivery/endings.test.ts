@@ -1,6 +1,8 @@
 // What becomes of a client's messages, for each way in which the server or the link ends.
 import { range, start } from '../helpers/client/sender.ts'
-import { crash, INVALID, type Context, type Job, type SiteSpec } from '../helpers/client/site.ts'
+import {
+  confirm, crash, INVALID, type Context, type Job, type SiteSpec
+} from '../helpers/client/site.ts'
 import { test } from '../helpers/frozen-clock.ts'
 import { gate, turns, until } from '../helpers/until.ts'
 
@@ -126,7 +128,7 @@ for (const [name, { text, spec, end }] of Object.entries(REJECTIONS)) {
   })
 }
 
-test('confirms the queued messages that precede an oversized one', async (t) => {
+test('confirms the running message before an oversized one, and resends the queued', async (t) => {
   const save = gate()
   const { sender, site } = await start(t, {
     script: { 1: () => save.opened }, options: { maxMessageBytes: 1000 }
@@ -136,7 +138,23 @@ test('confirms the queued messages that precede an oversized one', async (t) => 
   save.open()
 
   t.strictSame(await sender.finish(), {
-    runs: [[1, 2], [4]], dropped: [], lost: [[3, 'invalid']], ends: ['1009']
+    runs: [[1], [2, 4]], dropped: [], lost: [[3, 'invalid']], ends: ['1009']
+  })
+})
+
+test('a queued message before an oversized one can still ask its question', async (t) => {
+  const save = gate()
+  const { sender, site } = await start(t, {
+    script: { 1: () => save.opened, 2: async (ws) => { await ws.ask(confirm) } },
+    options: { maxMessageBytes: 1000 }
+  })
+  sender.client.on('confirm', ({ ref }) => { sender.client.send({ n: 0, ref }) })
+  sender.send(1, 2, 3, { n: 4, text: LARGE })
+  await until(() => site.warnings.length === 1, 'the oversized message is logged')
+  save.open()
+
+  t.strictSame(await sender.finish(), {
+    runs: [[1], [2, 3]], dropped: [], lost: [[4, 'invalid']], ends: ['1009']
   })
 })
 

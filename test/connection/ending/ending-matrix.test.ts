@@ -51,10 +51,19 @@ for (const hasReceipts of [false, true]) {
       if (cause.hasReceipts === !hasReceipts) continue
       const scene = await startBusy(t, clock, [cause], hasReceipts)
       await fire(scene, cause)
-      await check(t, scene, name, cause, cause.endsInput !== true)
+      const queue = hasReceipts && cause.waitsForTurn === true ? 'dropped' : cause.queue
+      await check(t, scene, name, { ...cause, queue }, cause.endsInput !== true)
     }
   })
 }
+
+test('a shutdown starts no message that a rejected frame hands back', async (t, clock) => {
+  const rejected = CAUSES['A rejected frame']!
+  const scene = await startBusy(t, clock, [rejected], true)
+  await fire(scene, rejected)
+  await fire(scene, causes.find(([, { isPlan }]) => isPlan)![1])
+  await check(t, scene, 'the queue goes back', { ...rejected, queue: 'dropped' }, true)
+})
 
 for (const [firstName, first] of whileBusy) {
   test(`${firstName}, followed by each other cause`, async (t, clock) => {

@@ -1,3 +1,4 @@
+import { isRetryable } from '../../../wire/reconnect.ts'
 import { StallAwareTimeout } from '../../scheduling/event-loop.ts'
 import { logDroppedBacklog } from '../log.ts'
 import type { Backlog } from './backlog.ts'
@@ -34,7 +35,9 @@ export class RejectedFrame {
 
   /** Closes the connection now, or waits for the earlier messages. */
   begin (): void {
-    const { askedQuestions, callbackRuns, io: { loop }, transport } = this.#connection
+    const { askedQuestions, callbackRuns, io: { loop }, receipts, transport } = this.#connection
+    // A queued message may have a question, which only the next connection can answer.
+    if (transport.queue.open && isRetryable(this.#cause.frame)) receipts?.holdQueued()
     if (!callbackRuns) this.closeIfDue()
     if (this.#hasClosed) return
     transport.holdUntilClose()

@@ -197,6 +197,11 @@ export class Receipts {
     this.#answers = hasCaughtUp || later.length === 0 ? undefined : later
   }
 
+  /** Lets no further frame begin, so that the final receipt can hand the queued ones back. */
+  holdQueued (): void {
+    this.#handover.lastAdmitted = Math.min(this.#handover.lastAdmitted, this.#begun)
+  }
+
   /** The parser has rejected the frame that is arriving. Otherwise it would return for ever. */
   frameRejected (): void { this.#fail(this.#read + 1) }
 
@@ -278,8 +283,8 @@ export class Receipts {
   /** Lets only the frames that have arrived begin, if the client can send the others elsewhere. */
   shutdownBegan (isDrain: boolean): void {
     this.#handover.handsBack = true
-    if (this.#token.endsWith(RESENDS)) this.#handover.lastAdmitted = this.#read
-    else this.#handover.awaitsUnread = isDrain
+    if (!this.#token.endsWith(RESENDS)) this.#handover.awaitsUnread = isDrain
+    else if (!this.isHolding) this.#handover.lastAdmitted = this.#read
   }
 
   /**
@@ -350,7 +355,7 @@ export class Receipts {
   /** The close frame is decided, but follows later. Until then, no further frame begins. */
   beginEnd (close: CloseFrame): void {
     this.#handover.handsBack = isRetryable(close)
-    this.#handover.lastAdmitted = Math.min(this.#handover.lastAdmitted, this.#begun)
+    this.holdQueued()
     this.askToPause()
   }
 
