@@ -18,6 +18,8 @@ const SEND_BYTES = 64 * 1024
 /** With the 16 KiB of its connection, it takes a little less than a sixteenth of the reserve. */
 const LARGE = binary(Buffer.alloc(1_000_000))
 const UNFINISHED = LARGE.subarray(0, -1)
+/** Takes as much once it is a string, because one such character makes each take two bytes. */
+const WIDE = text('€'.padEnd(500_000, 'x'))
 
 /** Starts a server whose heap seems so small that the reserve has its minimum of 16 MiB. */
 function start (
@@ -86,10 +88,10 @@ function never (t: Test): Promise<void> {
 const RETAINED: Readonly<Record<string, (t: Test) => readonly [Handler, Buffer]>> = {
   'an unfinished frame': () => [echo, UNFINISHED],
   fragments: () => [echo, frame(2, Buffer.alloc(1_000_000), { fin: false })],
-  'a message that waits for init': (t) => [{ ...echo, init: () => never(t) }, LARGE],
-  'a message in its callback': (t) => [{ handleIn: () => never(t) }, LARGE],
+  'a message that waits for init': (t) => [{ ...echo, init: () => never(t) }, WIDE],
+  'a message in its callback': (t) => [{ handleIn: () => never(t) }, WIDE],
   'many small queued messages':
-    (t) => [{ handleIn: () => never(t) }, Buffer.concat(Array(1000).fill(text('x'.repeat(750))))],
+    (t) => [{ handleIn: () => never(t) }, Buffer.concat(Array(1000).fill(text('x'.repeat(375))))],
   subscriptions: () => [
     { handleIn: ({ data }, _state, ws) => { ws.subscribe(`room:${data}`) } },
     Buffer.concat(Array.from({ length: 980 }, (_, room) => text(String(room))))
