@@ -9,6 +9,7 @@ type Reply =
   | { event: 'log', type: 'ack' }
   | { event: 'saved', name: string }
   | { type: 'created', event: { title: string } }
+  | { type: 'selected', event: { title: string } | null }
 
 const REPLIES: Reply[] = [
   { event: 'log', type: 'ack' }, { type: 'ack', id: 1 }, { event: 'saved', name: 'tea' },
@@ -44,6 +45,22 @@ void t.test('a message without `event` is found by the field of `on`', async (t)
   t.equal((await client.next('created')).event.title, 'lunch')
   await client.close()
   await t.rejects(client.next('ack'), /no message with the event or type ack before the end/)
+})
+
+void t.test('null in `event` hides no kind, and can still be asked for', async (t) => {
+  const cleared: Reply = { type: 'selected', event: null }
+  const selection = createProcedure().join({
+    message: typed<Reply>(),
+    handler (_input, call) {
+      for (const reply of [cleared, cleared]) call.send(reply)
+    }
+  })
+  await using driven = await drive(defineWebsocketRoute({
+    schema: { websocket: { receive: typed<{ type: 'point' }>() } },
+    websocketHandler: { on: { type: { point () {} } }, procedures: { selection } }
+  }))
+  const room = await driven.api.selection()
+  t.strictSame([await room.next('selected'), await room.next(null)], [cleared, cleared])
 })
 
 void t.test('the option `field` replaces both fields', async (t) => {
