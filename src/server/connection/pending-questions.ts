@@ -45,6 +45,9 @@ export class PendingQuestions {
   /** The number of requests without a response. */
   get waiting (): number { return this.#questions.size }
 
+  /** Whether a request has been rejected because no response could be read. */
+  get hasInterrupted (): boolean { return this.#closedError !== undefined }
+
   /** Whether a request is pending and the latest one was made since the last delivery. */
   get isAskedByCallback (): boolean {
     return this.waiting > 0 && this.#askedAfter === this.#connection.delivered

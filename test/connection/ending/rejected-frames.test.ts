@@ -170,6 +170,24 @@ test('a waiting question fails immediately, and costs only its own message', asy
   t.match(wire(client).join(), /^text got 1,text confirm \d+,text got 3,close 1009$/)
 })
 
+const REACTIONS: Record<string, (ws: any, cause: unknown) => unknown> = {
+  stops: (ws) => ws.stop('normal', [4408, 'no answer']),
+  closes: (ws) => ws.close(4408),
+  throws (_ws, cause) { throw new Error('not confirmed', { cause }) }
+}
+
+for (const [name, react] of Object.entries(REACTIONS)) {
+  test(`an oversized answer closes with 1009, also if the asker then ${name}`, async (t) => {
+    const { client } = await startManual(t, { maxMessageBytes: MAX_BYTES }, {
+      handleIn: (_message, _state, ws) => ws.ask((ref: string) => `confirm ${ref}`)
+        .catch((error) => react(ws, error)) as Promise<never>
+    })
+    await client.send(text('1'))
+    await client.send(OVERSIZED)
+    t.equal(client.closeCode, 1009)
+  })
+}
+
 test('the waiting question of a task costs no message', async (t) => {
   const { client, finish, ws } = await startBusy(t, {}, {}, Buffer.alloc(0))
   ws.run(() => ws.ask((ref: string) => `confirm ${ref}`))

@@ -53,6 +53,17 @@ export class RejectedFrame {
     if (!this.#termination.backlog.exists && !this.#connection.hasMutation) this.#close()
   }
 
+  /**
+   * Returns the cause to close with. Once the frame has failed a question, the app's reaction to
+   * that must not hide it: a code such as 4408 would keep the client from reconnecting.
+   */
+  chooseCause (other: Ending): Ending {
+    const isReaction = this.#connection.askedQuestions?.hasInterrupted === true
+    if (!isReaction || this.#hasClosed || this.#isOverruled) return other
+    this.#markClosed()
+    return this.#cause
+  }
+
   /** On a closing connection, the time limit of its ending applies instead. */
   stopTimer (): void { this.#timer?.stop() }
 
@@ -74,8 +85,12 @@ export class RejectedFrame {
   }
 
   #close (): void {
+    this.#markClosed()
+    this.#termination.end(this.#cause)
+  }
+
+  #markClosed (): void {
     this.#hasClosed = true
     this.#connection.receipts?.frameRejected()
-    this.#termination.end(this.#cause)
   }
 }
