@@ -1,5 +1,6 @@
 // The memory of connections that cost their clients no socket.
 import { connect as connectHttp2 } from 'node:http2'
+import os from 'node:os'
 import v8 from 'node:v8'
 import type { Test } from 'tap'
 import { typed, type WebsocketOptions } from '../../src/index.ts'
@@ -21,10 +22,15 @@ const UNFINISHED = LARGE.subarray(0, -1)
 /** Takes as much once it is a string, because one such character makes each take two bytes. */
 const WIDE = text('€'.padEnd(500_000, 'x'))
 
-/** Starts a server whose heap seems so small that the reserve has its minimum of 16 MiB. */
+/**
+ * Starts a server whose heap seems so small that the reserve has its minimum of 16 MiB. With the
+ * default `memoryMib`, an unsent byte counts like any other.
+ */
 function start (
-  t: Test, handler: Handler = echo, options?: WebsocketOptions, server?: ServerOptions
+  t: Test, handler: Handler = echo, options?: WebsocketOptions, server?: ServerOptions,
+  memoryMib = 64
 ): Promise<TestServer> {
+  captureBuiltin(t, os, 'totalmem', () => memoryMib * 2 ** 20)
   captureBuiltin(t, v8, 'getHeapStatistics', () => ({ heap_size_limit: 0 }))
   return startPolling(t, handler, options, server)
 }
@@ -126,6 +132,15 @@ test('the reserve counts broadcasts that are queued behind a full response', asy
     await turns()
   }
   t.equal(countOpen(server), 16)
+})
+
+test("unsent bytes may take a quarter of the machine's memory", async (t) => {
+  const snapshot: Handler = { init: (_args, ws) => ws.push('x'.repeat(950_000)) }
+  const server = await start(t, snapshot, {}, {}, 256)
+  await flood(server.http('/'), 60, Buffer.alloc(0))
+  t.equal(countOpen(server), 60, 'nearly four times the reserve')
+  await flood(server.http('/'), 10, Buffer.alloc(0))
+  t.equal(countOpen(server), 66)
 })
 
 test('a single connection may exceed the reserve', async (t) => {

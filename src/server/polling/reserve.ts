@@ -1,7 +1,11 @@
+import { totalmem } from 'node:os'
 import type { ThrottledLogger } from '../logging/throttled-logger.ts'
 
 /** A generous estimate of a connection's own memory, with its request. */
 const CONNECTION_BYTES = 16 * 1024
+
+/** The share of the machine's or container's memory that unsent bytes can take. */
+const SHARE_OF_MEMORY = 0.25
 
 const EXCEEDED = 'long polling has closed connections that were not polled, because they exceed ' +
   'their reserve of memory. Set `maxConnectionsPerKey`, or limit the rate of requests at the proxy'
@@ -9,6 +13,8 @@ const EXCEEDED = 'long polling has closed connections that were not polled, beca
 /** What the reserve needs from a connection. */
 export interface Reserved {
   readonly retainedBytes: number
+  /** The part of `retainedBytes` that waits for the client in buffers, outside the heap. */
+  readonly unsentBytes: number
   /** Must run no application code, because a broadcast can cause it. */
   destroy (): unknown
 }
@@ -20,18 +26,28 @@ export interface Reserved {
  */
 export class Reserve {
   readonly #maxBytes: number
+  /**
+   * What an unsent byte counts, from 0 to 1. Real clients download without holding a poll, so the
+   * heap's limit must not close them while the process has memory to spare.
+   */
+  readonly #unsentWeight: number
   readonly #log: ThrottledLogger
   /** Oldest first. */
   readonly #sizes = new Map<Reserved, number>()
   #bytes = 0
 
   constructor (maxBytes: number, log: ThrottledLogger) {
+    // Without a limit, `constrainedMemory` returns 0 or a huge number.
+    const memoryBytes = Math.min(process.constrainedMemory() || Infinity, totalmem())
     this.#maxBytes = maxBytes
+    this.#unsentWeight = Math.min(1, maxBytes / (memoryBytes * SHARE_OF_MEMORY))
     this.#log = log
   }
 
   add (connection: Reserved): void {
-    const bytes = CONNECTION_BYTES + connection.retainedBytes
+    const { retainedBytes, unsentBytes } = connection
+    const discount = Math.floor(unsentBytes * (1 - this.#unsentWeight))
+    const bytes = CONNECTION_BYTES + retainedBytes - discount
     this.#bytes += bytes - (this.#sizes.get(connection) ?? 0)
     this.#sizes.set(connection, bytes)
     if (this.#bytes > this.#maxBytes) this.#evict()
