@@ -1,19 +1,20 @@
 import type { AnyContext } from '../../handler/context.ts'
 import type { ConnectionCore } from '../core.ts'
+import type { DeferredSends } from '../deferred-sends.ts'
 import type { SystemItem } from '../mailbox/system-message.ts'
 
 export interface GapOwner extends ConnectionCore {
   readonly state: unknown
   readonly context: AnyContext
-  readonly membership: { holdAllTopics (): void }
+  readonly deferredSends: DeferredSends
   report (error: unknown, callback: string): void
 }
 
 /** Calls `handleGap`, and returns its result. */
 export function handleGap (connection: GapOwner, item: SystemItem): unknown {
-  const { context, membership, route: { dispatch }, state } = connection
+  const { context, deferredSends, route: { dispatch }, state } = connection
   // A broadcast would otherwise overtake the data that the callback loads, which then replaces it.
-  membership.holdAllTopics()
+  deferredSends.holdOldTopics()
   const run = (): unknown => dispatch.handleGap(item, state, context)
   return item.retry === undefined ? run() : retryOnFailure(connection, run, item.retry)
 }

@@ -69,12 +69,6 @@ export class Membership implements TopicMember {
     if (callbackRuns) this.#connection.deferredSends.topics.add(topic)
   }
 
-  /** Defers the broadcasts of all its topics until the running callback's result. */
-  holdAllTopics (): void {
-    const { deferredSends, route } = this.#connection
-    for (const topic of route.topics.topicsOf(this)) deferredSends.topics.add(topic)
-  }
-
   /** Also revokes the joins and streams that hold the topic. */
   unsubscribe (topic: string): void {
     this.#connection.pendingSends?.topics.withdraw(topic)
@@ -84,6 +78,7 @@ export class Membership implements TopicMember {
 
   /** Ends the subscription of `ws`, and leaves those of calls alone. */
   leave (topic: string): void {
+    this.#connection.pendingSends?.flushOldTopic(topic)
     if (this.#hasCalls) this.scopes.subscriptions.find(this.scopes.own, topic)?.release()
     else this.#connection.route.topics.unsubscribe(topic, this)
   }
