@@ -4,7 +4,7 @@ import { simulateRemoteCrash } from '../../../src/testing/index.ts'
 import type { Context } from '../../helpers/client/site.ts'
 import { gate } from '../../helpers/until.ts'
 import { clusterTest, type MemoryCluster } from '../memory-cluster.ts'
-import type { ShopNode } from '../shop.ts'
+import { kept, type ShopNode } from '../shop.ts'
 import { PRICE } from './crashes.ts'
 
 type Action = (ws: Context, node: ShopNode) => unknown
@@ -76,3 +76,30 @@ for (const slowPeer of ['close', 'drop'] as const) {
     t.strictSame([prices(), client.end], [[...sent, 0], undefined])
   })
 }
+
+const CHANGES: Record<string, Action> = {
+  subscribed: (ws) => ws.subscribe('secret'),
+  unsubscribed: (ws) => ws.unsubscribe('price'),
+  followed: (ws) => ws.follow(kept('secret'))
+}
+
+for (const [name, change] of Object.entries(CHANGES)) {
+  clusterTest(`a failure closes if the callback has ${name}`, { log: true }, async (t, cluster) => {
+    const { client, finish, node, prices, ws } = await beginReload(cluster)
+    const changed = change(ws, node)
+    await cluster.pass(100)
+    await changed
+    node.websock.broadcast('secret', { price: 1 })
+    await finish(() => { throw new Error('the database is unavailable') })
+    t.match(client.end, /^1011/)
+    t.strictSame(prices(), [])
+  })
+}
+
+clusterTest('a failure that has changed no topic costs no broadcast', {}, async (t, cluster) => {
+  const { client, finish, node, prices, ws } = await beginReload(cluster)
+  ws.subscribe('price')
+  cluster.shop.raisePrice(node)
+  await finish(() => { throw new Error('the database is unavailable') })
+  t.strictSame([prices(), client.end], [[1], undefined])
+})

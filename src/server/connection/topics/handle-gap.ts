@@ -7,6 +7,7 @@ export interface GapOwner extends ConnectionCore {
   readonly state: unknown
   readonly context: AnyContext
   readonly deferredSends: DeferredSends
+  readonly membership: { readonly topics: ReadonlySet<string>, readonly isFollowing: boolean }
   report (error: unknown, callback: string): void
 }
 
@@ -22,14 +23,21 @@ export function handleGap (connection: GapOwner, item: SystemItem): unknown {
 /**
  * A mere suspicion must not close a healthy connection. A database outage often comes with a crash,
  * and the client could not reconnect during it.
+ *
+ * A callback that has changed its topics still closes it. It may have left the old ones without
+ * subscribing again, or have subscribed ahead of the access check that has now failed.
  */
 async function retryOnFailure (
   connection: GapOwner, run: () => unknown, retry: () => void
 ): Promise<unknown> {
+  const { deferredSends, membership } = connection
+  const { isFollowing, topics } = membership
   try {
     return await run()
   } catch (error) {
-    if (connection.isClosing || isDenial(error)) throw error
+    const hasChangedTopics = membership.topics.symmetricDifference(topics).size > 0 ||
+      membership.isFollowing !== isFollowing || deferredSends.cursors.length > 0
+    if (connection.isClosing || hasChangedTopics || isDenial(error)) throw error
     connection.report(error, 'handleGap')
     retry()
     return undefined

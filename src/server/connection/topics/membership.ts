@@ -69,6 +69,9 @@ export class Membership implements TopicMember {
     if (callbackRuns) this.#connection.deferredSends.topics.add(topic)
   }
 
+  /** A copy of the names that `ws` has subscribed to. */
+  get topics (): Set<string> { return new Set(this.#connection.route.topics.topicsOf(this)) }
+
   /** Also revokes the joins and streams that hold the topic. */
   unsubscribe (topic: string): void {
     this.#connection.pendingSends?.topics.withdraw(topic)
