@@ -24,7 +24,9 @@ import { HTTPS } from '../helpers/server.ts'
  *   holds when a write fails, ws loses it. If that has only a close frame or an error, it must be
  *   the one that ws reports without the reset.
  * - Invalid UTF-8 in an unfinished text: this library closes at the first invalid byte, ws reads on
- *   and may find another error or the end first.
+ *   and may find control frames, another error or the end first.
+ * - A handler that closes the socket while a rejected frame waits for its turn: this library
+ *   reports the frame, ws the closed socket.
  */
 
 // `FUZZ_TRIAL=1234` repeats trial 1234. `DIFFERENTIAL_TRIALS=10000` sets the number of trials.
@@ -81,16 +83,28 @@ for (const [name, trials, tls] of [['TCP', TRIALS], ['TLS', TRIALS / 4, HTTPS]] 
 }
 
 function agrees (ours: Outcome, ws: Outcome, script: Script): boolean {
-  return isRejectedEarlier(ours, ws, script) || (sentSameBytes(ours, ws, script) &&
-    JSON.stringify([ours.seen, ours.ended]) === JSON.stringify([ws.seen, ws.ended]))
+  if (isRejectedEarlier(ours, ws, script) || isClosedBeforeItsTurn(ours, ws, script)) return true
+  return sentSameBytes(ours, ws, script) &&
+    JSON.stringify([ours.seen, ours.ended]) === JSON.stringify([ws.seen, ws.ended])
 }
 
 /** True when ws has read past the invalid byte at which this library closed. */
 function isRejectedEarlier (ours: Outcome, ws: Outcome, script: Script): boolean {
   if (ours.ended.join() !== 'error 1007') return false
   if (!hasInvalidText(Buffer.concat(script.chunks))) return false
-  if (ours.seen.join() !== ws.seen.join()) return false
+  if (ours.seen.join() !== ws.seen.slice(0, ours.seen.length).join()) return false
+  // No message can end behind the invalid one.
+  const later = ws.seen.slice(ours.seen.length)
+  if (!later.every((line) => /^p[io]ng /.test(line))) return false
+  if (ws.ended.join() === 'error 1007') return later.length > 0
   return /^(error 100[29]|remote 1006 )$/.test(ws.ended.join())
+}
+
+/** True when both have handled the same frames, of which one has closed the socket. */
+function isClosedBeforeItsTurn (ours: Outcome, ws: Outcome, { rough }: Script): boolean {
+  return rough === 'handler' && ours.seen.some((line) => /^(text|binary) [DE]/.test(line)) &&
+    ours.seen.join() === ws.seen.join() &&
+    /^error 100[279]$/.test(ours.ended.join()) && ws.ended.join() === 'remote 1006 '
 }
 
 /** True when a reset may have cost ws the last frames, and this library has all the others. */
