@@ -214,6 +214,7 @@ void t.test('since keeps rendered data unless it has changed', async (t) => {
   const source = blocks.get('tickets.ts')!
     .replace('{tenant}`)', '{tenant}`, { keep: { messages: 1000, ms: 120_000 } })')
     .replace('subscribe }) => subscribe(', 'follow }) => follow(')
+    .replace('reloadAfterCrash: true,', '')
   const { app, db, procedures, openApi } = await serveTickets(t, react, source)
   const { prefetchTicket } = runBlock(blocks.get('prefetch.ts')!, react, {
     ...tanstack,
