@@ -22,6 +22,7 @@ void t.test('the frame of the wscat command is a call, which the call logger log
   // Only single quotes keep a shell from expanding `$call`.
   const [, frame = ''] = /^npx wscat .* -x '([^']+)'$/m.exec(PAGE)!
   const client = await connect(t, url('/ws'))
-  t.strictSame(await client.askJson(JSON.parse(frame)), { $reply: 1, result: { text: 'Hello' } })
+  const reply = await client.askJson(JSON.parse(frame))
+  t.strictSame(reply, { $reply: null, result: { text: 'Hello' } })
   t.equal(logs.filter(({ msg }) => /^notes\.add 200 \d+\.\d ms$/.test(String(msg))).length, 1)
 })
