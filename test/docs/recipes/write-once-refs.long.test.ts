@@ -83,7 +83,8 @@ void t.test('refs and writeOnce', { skip: skipWithout('postgres') }, async (t) =
 
   await t.test('each run of the wscat command is a new write', async (t) => {
     const { pool, url } = await serveNotes(t, postgres)
-    const [, frame = ''] = /^npx wscat .* -x '([^']+)'$/m.exec(readPage('docs/guides/debugging.md'))!
+    const page = readPage('docs/guides/debugging.md')
+    const [, frame = ''] = /^npx wscat .* -x '([^']+)'$/m.exec(page)!
     for (let run = 0; run < 2; run++) {
       const client = await connect(t, url)
       t.strictSame(await client.askJson(JSON.parse(frame)), { $reply: null })
