@@ -5,7 +5,10 @@ import type { WebsocketTask } from 'fastify-websock'
 interface Options {
   /** Resolves with true if the request's user may send prompts. */
   isAuthorized: (request: FastifyRequest) => Promise<boolean>
-  /** Yields the response to a prompt. It must stop when the signal is aborted. */
+  /**
+   * Yields the response to a prompt. It must stop when the signal is aborted, because `terminate`
+   * waits for the task, so pass the signal to whatever it awaits.
+   */
   generate: (prompt: string, signal: AbortSignal) => AsyncIterable<string>
 }
 
@@ -47,6 +50,8 @@ export const cancellableTask: FastifyPluginAsyncTypebox<Options> = async (app, o
                   // A source may still yield after the abort.
                   signal.throwIfAborted()
                   ws.send({ type: 'token', id, text: token })
+                  // This ignores the signal, so a client that has stopped reading can delay a
+                  // shutdown by 10 s.
                   if (!await ws.drained()) {
                     return
                   }

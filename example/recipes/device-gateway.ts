@@ -41,6 +41,7 @@ export const deviceGateway: FastifyPluginAsyncTypebox<GatewayOptions> = async (a
     websocketOptions: {
       codec: jsonAndBytes,
       maxMessageBytes: 32_768, // A larger frame closes the connection with 1009.
+      // A device that loses power counts as online for about 25 s, until its heartbeat fails.
       heartbeatIntervalMs: 15_000,
       heartbeatTimeoutMs: 10_000
     },
@@ -52,7 +53,9 @@ export const deviceGateway: FastifyPluginAsyncTypebox<GatewayOptions> = async (a
     },
     websocketHandler: {
       init ({ params: { deviceId } }, ws) {
-        // Later than every known connection, even if this node's clock is behind.
+        // Later than every known connection, even if this node's clock is behind. Still, keep the
+        // nodes' clocks synchronized, and let a device abort one attempt before it starts the next,
+        // or the wrong connection can win.
         const [previous] = connectionsOf(deviceId)
         const connectedAt = Math.max(Date.now(), (previous?.connectedAt ?? 0) + 1)
         ws.subscribe(topicOf(deviceId))

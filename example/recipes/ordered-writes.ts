@@ -8,6 +8,7 @@ export function createWriteQueue ({ maxAttempts = 30, delayMs = 2000 } = {}) {
 
   async function repeat<Result> (write: Write<Result>): Promise<Result> {
     // All attempts share this ref, so the server saves only one of them.
+    // Browsers provide `crypto.randomUUID` only on HTTPS and localhost.
     const ref = crypto.randomUUID()
     for (let attempt = 1; ; attempt++) {
       try {

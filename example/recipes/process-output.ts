@@ -17,7 +17,12 @@ type Client = Pick<WebsocketContext<RawSend, unknown, unknown>, 'send' | 'draine
 /** Without an `env`, the process would inherit the server's secrets. */
 const env = { PATH: process.env['PATH'] }
 
-/** `/ws/process` runs the command for each client, and connects the two. */
+/**
+ * `/ws/process` runs the command for each client, and connects the two.
+ *
+ * It stops the process with `SIGKILL`, which a process cannot ignore, and which does not reach the
+ * children of that process. If the command must clean up, send `SIGTERM` first.
+ */
 export const processOutput: FastifyPluginAsync<ProcessOutputOptions> = async (app, options) => {
   const { isAuthorized, command, args } = options
 
@@ -49,7 +54,8 @@ export const processOutput: FastifyPluginAsync<ProcessOutputOptions> = async (ap
         return ws.ok(child)
       },
       async handleIn ({ data }, { stdin }) {
-        // The client's next message waits until this one is written.
+        // The client's next message waits until this one is written. If the process does not read,
+        // the server may not notice that the client has left until a heartbeat fails.
         await new Promise((resolve) => stdin.write(data, resolve))
       },
       terminate (_reason, child) {

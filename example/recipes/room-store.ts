@@ -19,7 +19,13 @@ interface Rules<State> {
   onSaved: (id: string, state: Versioned<State>) => void
 }
 
-/** Stores rooms with a state and a timer in PostgreSQL, with optimistic locking. */
+/**
+ * Stores rooms with a state and a timer in PostgreSQL, with optimistic locking.
+ *
+ * A timer that is due fires before any other update, so a late bid cannot win. The result of
+ * `onTimer` is saved once per `dueAt`, by whichever node is first, even if the node that set the
+ * timer has crashed.
+ */
 export class RoomStore<State extends RoomState> {
   readonly #db: Pool
   readonly #rules: Rules<State>

@@ -68,7 +68,8 @@ export const takeoverPostgres: FastifyPluginAsyncTypebox<{ db: Pool }> = async (
         }
         const { previous } = registered
         if (previous !== null && !await app.websock.ref(previous).replace()) {
-          // Rejecting the player would not bring the progress back from a node that has crashed.
+          // The previous connection may not have saved its state. Rejecting the player would not
+          // bring the progress back from a node that has crashed.
           ws.log.warn({ player: name }, 'Continuing from the last save, which may lack some steps')
         }
         return ws.ok({ name, progress: await players.takeOver(name) })
