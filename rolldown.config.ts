@@ -16,21 +16,6 @@ const ENTRIES = [
 const CHUNK = /^((server|engines)\/[^/]+|client\/polling|testing\/engines|[^/]+)/
 const PACKAGES = Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies })
 
-/**
- * An app's minifier shortens only private members, so the client's build shortens these, which the
- * parts of `connect` share. None may be public, on the wire, built in, or used by the code for
- * procedures, which can come from the CommonJS build. A test of the client's size checks that.
- */
-export const INTERNAL_MEMBERS = `
-  answered awaitsReceipt bytesInTransit canPing comeBack countStale cover culprit
-  delayForLimit dueAt endedInInit expectsReceipts expectsResponses extract failAll flushBeforeClose
-  forgetLimit getUrlParameter hasCallbacks hasPingFrames hasReceipts isControl isExempt isFull
-  isLate isPaused isPolling isPrecaution isServerSending judge judgeProgress lastEnd ledger linger
-  mayPing mayRefresh negotiate oldestUnanswered onBeforeClose onFrame onFreeze onNoReceipts onShow
-  onStateChange onWake parameter pingReceived readReceipt receiveResponse recover refill remainingMs
-  renewLogin requeue sendPing sendPingFrame sentAt serialize setLimit
-`.trim().split(/\s+/)
-
 const BUILDS: RolldownOptions[] = [
   // Every entry as CommonJS, which loads faster than ES modules, and needs no flag in Jest.
   {
@@ -86,16 +71,11 @@ export default defineConfig(BUILDS.map((build): RolldownOptions => ({
 
 /** One ES module without imports, which a page can load directly. */
 function buildForBrowsers (folder: string): RolldownOptions {
-  const mangleProps = { include: new RegExp(`^(${INTERNAL_MEMBERS.join('|')})$`) }
   return {
     input: `src/${folder}/index.ts`,
     transform: { target: 'es2022' },
     plugins: [declareEsModule()],
-    output: {
-      file: `dist/${folder}/index.mjs`,
-      comments: { jsdoc: false },
-      minify: { mangleProps, mangle: false, codegen: { removeWhitespace: false } }
-    }
+    output: { file: `dist/${folder}/index.mjs`, comments: { jsdoc: false } }
   }
 }
 

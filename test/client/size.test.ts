@@ -1,31 +1,11 @@
-import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { buildSync } from 'esbuild'
 import t from 'tap'
-import { INTERNAL_MEMBERS } from '../../rolldown.config.ts'
 import { BUNDLES, measure } from '../../scripts/size.ts'
 
-const SOURCE = join(import.meta.dirname, '../../src')
-
-void t.test('connect stays below 12,500 bytes gzipped', async (t) => {
+void t.test('connect stays below 13,000 bytes gzipped', async (t) => {
   const bytes = measure(BUNDLES['connect and send'])
-  t.ok(bytes < 12_500, `${bytes} bytes`)
-})
-
-void t.test('the build shortens no name that other code relies on', async (t) => {
-  const folders = ['wire', 'react', 'client/calls', 'client/polling', 'client/tanstack']
-  const builtIns = fileURLToPath(new URL('.', import.meta.resolve('typescript')))
-  const files = [
-    ...folders.flatMap((folder) => listFiles(join(SOURCE, folder), /\.ts$/)),
-    ...listFiles(join(SOURCE, 'client'), /^(client-error|internals|types)\.ts$/),
-    ...listFiles(builtIns, /^lib\.(dom|es5|es20.*)\.d\.ts$/)
-  ]
-  const names = new Set(files.flatMap((file) =>
-    readFileSync(file, 'utf8').replace(/\/\*.*?\*\/|\/\/[^\n]*/gs, '').match(/(?<!#)\b\w+/g) ?? []))
-
-  t.ok(names.has('onDrop') && names.has('readyState') && names.has('lastIndexOf'))
-  t.strictSame(INTERNAL_MEMBERS.filter((name) => names.has(name)), [])
+  t.ok(bytes < 13_000, `${bytes} bytes`)
 })
 
 void t.test('a bundler leaves out the functions that are not imported', async (t) => {
@@ -61,7 +41,3 @@ void t.test('a bundler includes only the functions for procedures that are impor
   t.strictSame(bundledWith(), [])
   for (const name of Object.keys(MARKERS)) t.strictSame(bundledWith(name), [name])
 })
-
-function listFiles (folder: string, pattern: RegExp): string[] {
-  return readdirSync(folder).filter((name) => pattern.test(name)).map((name) => join(folder, name))
-}
