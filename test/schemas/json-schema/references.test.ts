@@ -81,7 +81,38 @@ for (const [name, buildRoute] of Object.entries(ROUTES)) {
     const received = await sendAll(t, send, onBothPaths(PROFILE), { route: buildRoute() })
     t.strictSame(received, [STRIPPED, STRIPPED])
   })
+
+  for (const keyword of ['$dynamicRef', '$recursiveRef']) {
+    void t.test(`${name}: \`#\` refers to the same schema beside a ${keyword}`, async (t) => {
+      const send = buildProfile(buildManager())
+      send.properties.deputy = { [keyword]: '#' }
+      const deputy = { name: 'dee' }
+      const messages = onBothPaths({ ...PROFILE, deputy })
+      const received = await sendAll(t, send, messages, { route: buildRoute() })
+      t.strictSame(received, [{ ...STRIPPED, deputy }, { ...STRIPPED, deputy }])
+    })
+  }
 }
+
+void t.test('`#` refers to a nested $id if another member has a $dynamicRef', async (t) => {
+  const eventOf = (name: string) => Type.Object({ event: Type.Literal(name) })
+  const [profile, team] = [eventOf('profile'), eventOf('team')]
+  Object.assign(profile.properties, buildProfile(buildManager()).properties)
+  Object.assign(team.properties, { latest: { $dynamicRef: '#' } })
+  const message = { event: 'team', latest: { event: 'team' } }
+  const messages = [...onBothPaths({ ...PROFILE, event: 'profile' }), message]
+  const expected = { ...STRIPPED, event: 'profile' }
+  const send = { anyOf: [{ ...profile, $id: 'profile' }, team] }
+  t.strictSame(await sendAll(t, send, messages), [expected, expected, message])
+})
+
+void t.test('`#` refers to a nested $id if two types have one $dynamicAnchor', async (t) => {
+  const anchor = { $dynamicAnchor: 'person' }
+  const manager = { ...buildManager(), ...anchor }
+  const send = buildProfile({ anyOf: [manager, { type: 'null' }] }, anchor)
+  send.properties.deputy = { $dynamicRef: '#person' }
+  t.strictSame(await sendAll(t, send, onBothPaths(PROFILE)), [STRIPPED, STRIPPED])
+})
 
 void t.test('`#` refers to a schema with an $id inside a shared one', async (t) => {
   const shared = [{ $id: 'people', ...buildProfile({}), definitions: { manager: buildManager() } }]

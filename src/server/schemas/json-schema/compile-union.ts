@@ -40,7 +40,7 @@ export function compileDispatching<T> (
     return { schema: bundle(part, builder.purpose, part === root, meter?.rewrite), meter }
   }
   try {
-    return compilers.isJsonSchema(schema) && canBundle(root)
+    return compilers.isJsonSchema(schema) && canBundle(root, builder.purpose)
       ? compilePart(root, builder, extract)
       : compilePart(withoutReferences(root), builder, undefined)
   } catch {
