@@ -114,6 +114,27 @@ test('a join is not recovered if it can be sent none of its missed messages', as
   t.strictSame(await peer.rest(), ['broadcast {"n":null}', 'broadcast {"n":null}'])
 })
 
+test('a join that starts over does not report its messages as expired', async (t) => {
+  const { peer, server, websock, write, logs } = await startLines(t)
+  const { position: before } = await enter(peer, 'strict', 1)
+  async function rejoin (since: string): Promise<void> {
+    t.hasStrict(await enter(await connectPeer(t, server), 'strict', 1, since), { recovered: false })
+  }
+  const countWarnings = () => messagesOf(logs).filter((text) => text.includes('not kept')).length
+
+  await write(REJECTED)
+  await rejoin(before)
+  await write(1)
+  await rejoin((await peer.next()).position)
+  t.equal(countWarnings(), 0)
+  t.hasStrict(websock.stats().kept, { recovered: 0, missed: 0 })
+
+  await websock.clearHistory(LINES)
+  await rejoin(before)
+  t.equal(countWarnings(), 1)
+  t.hasStrict(websock.stats().kept, { recovered: 0, missed: 1 })
+})
+
 test('a rejected message in a replay does not cost the rest of it', async (t, clock) => {
   const { peer, write } = await startLines(t)
   const since = await visit(peer)
