@@ -48,6 +48,18 @@ const askOnce: Model = async function * (_prompt, _signal, confirm) {
   yield await confirm('Delete them?') ? 'Gone.' : 'Kept.'
 }
 
+/** Runs in the page. It loses decisions while the connection stays open, as a broker outage can. */
+const LOSE_DECISIONS = `{
+  const { send } = WebSocket.prototype
+  WebSocket.prototype.send = function (data) {
+    if (!window.losesDecisions || !String(data).includes('"decide"')) send.call(this, data)
+  }
+  window.losesDecisions = true
+}`
+
+const SENDING_ALLOW = 'Sending Allow … This choice is final. If nothing happens, press it again.'
+const OFFLINE_ALLOW = 'Allow may have arrived, so it is final. It is sent again after reconnecting.'
+
 /** Opens a page behind a proxy, and waits for the question. The page's clock is paused. */
 async function openQuestion (t: Test, model = askOnce): Promise<{ page: Page, proxy: Proxy }> {
   const server = await start(t, model)
@@ -69,6 +81,14 @@ async function reconnect (page: Page): Promise<string[]> {
   return page.locator('#text, #decision').allTextContents()
 }
 
+/** Resolves with the note about the decision, and the buttons that can be pressed. */
+async function choicesOf (page: Page): Promise<{ note: string | null, enabled: string[] }> {
+  return {
+    note: await page.textContent('#decision'),
+    enabled: await page.locator('#confirm button:enabled').allTextContents()
+  }
+}
+
 void t.test('the latest decision that is made offline counts', {
   skip: skipWithout('chromium')
 }, async (t) => {
@@ -78,21 +98,89 @@ void t.test('the latest decision that is made offline counts', {
   for (const choice of ['Allow', 'Deny']) {
     await page.click(`#confirm >> text=${choice}`)
     t.strictSame(await page.locator('#decision').allTextContents(), [
-      `${choice} is not confirmed. Your latest choice is sent after reconnecting.`
+      `${choice} is not sent yet. You can change it until the page reconnects.`
     ])
   }
   t.strictSame(await reconnect(page), ['Kept.', 'Denied.'])
 })
 
-void t.test('a decision that is lost on a dead link is sent again', {
+void t.test('a decision on a stalled link is final, and the next question is open again', {
+  skip: skipWithout('chromium')
+}, async (t) => {
+  const { page, proxy } = await openQuestion(t, async function * (prompt, signal, confirm) {
+    yield * askOnce(prompt, signal, confirm)
+    await confirm('Empty the bin?')
+  })
+  const resume = proxy.pause()
+  await page.click('#confirm >> text=Allow')
+  t.strictSame(await choicesOf(page), { note: SENDING_ALLOW, enabled: ['Allow'] })
+  resume()
+  await page.waitForSelector('#asked >> text=Empty the bin?')
+  t.strictSame(await choicesOf(page), {
+    note: 'Previous question: Allowed.', enabled: ['Deny', 'Allow']
+  })
+})
+
+void t.test('a decision that is made offline is final once a reconnect has sent it', {
+  skip: skipWithout('chromium')
+}, async (t) => {
+  const { page, proxy } = await openQuestion(t)
+  proxy.cut()
+  await page.waitForSelector('#state >> text=offline')
+  await page.click('#confirm >> text=Allow')
+  await page.evaluate(LOSE_DECISIONS)
+  await page.evaluate("dispatchEvent(new Event('online'))")
+  await page.waitForSelector('#state[data-state=open]')
+  t.strictSame(await choicesOf(page), { note: SENDING_ALLOW, enabled: ['Allow'] })
+})
+
+void t.test('a decision stays final after a reload and in a new tab, and can be sent again', {
+  skip: skipWithout('chromium')
+}, async (t) => {
+  const { page } = await openQuestion(t)
+  await page.context().addInitScript(LOSE_DECISIONS)
+  await page.evaluate(LOSE_DECISIONS)
+  await page.click('#confirm >> text=Allow')
+  await page.reload()
+  const tab = await page.context().newPage()
+  await tab.goto(page.url())
+  for (const opened of [page, tab]) {
+    await opened.waitForSelector('#confirm')
+    t.strictSame(await choicesOf(opened), { note: SENDING_ALLOW, enabled: ['Allow'] })
+  }
+
+  await page.evaluate('losesDecisions = false')
+  await page.click('#confirm >> text=Allow')
+  await page.waitForSelector('#state >> text=complete')
+  t.strictSame(await page.locator('#text, #decision').allTextContents(), ['Gone.', 'Allowed.'])
+})
+
+void t.test('a reload sends the lost decision of its own tab again', {
+  skip: skipWithout('chromium')
+}, async (t) => {
+  const { page } = await openQuestion(t)
+  const tab = await page.context().newPage()
+  await tab.goto(page.url())
+  for (const [opened, choice] of [[page, 'Deny'], [tab, 'Allow']] as const) {
+    await opened.evaluate(LOSE_DECISIONS)
+    await opened.click(`#confirm >> text=${choice}`)
+  }
+  await page.reload()
+  await page.waitForSelector('#state >> text=complete')
+  t.strictSame(await page.locator('#text, #decision').allTextContents(), ['Kept.', 'Denied.'])
+})
+
+void t.test('a decision that is lost on a dead link stays final, and is sent again', {
   skip: skipWithout('chromium')
 }, async (t) => {
   const { page, proxy } = await openQuestion(t)
   proxy.blackHole()
   await page.click('#confirm >> text=Allow')
-  t.strictSame(await page.locator('#decision').allTextContents(), ['Sending Allow …'])
   proxy.cut()
   await page.waitForSelector('#state >> text=offline')
+  t.strictSame(await choicesOf(page), { note: OFFLINE_ALLOW, enabled: ['Allow'] })
+  await page.click('#confirm >> text=Allow')
+  t.strictSame(await choicesOf(page), { note: OFFLINE_ALLOW, enabled: ['Allow'] }, 'pressed again')
   t.strictSame(await reconnect(page), ['Gone.', 'Allowed.'])
 })
 
