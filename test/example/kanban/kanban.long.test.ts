@@ -51,7 +51,7 @@ void t.test('the kanban board', { skip, timeout: 280_000 }, async (t) => {
     await bob.page.getByLabel('Due date').fill('2040-05-01')
     await bob.page.getByLabel('Title').fill(MARKUP)
     await bob.page.keyboard.press('Enter')
-    await ann.shows(t, '.card:has-text("#9") :is(.card-title, .due)', [MARKUP, 'May 1'])
+    await ann.shows(t, '.card:has-text("#9") :is(.card-title, .due)', [MARKUP, 'May 1, 2040'])
     await bob.shows(t, ':focus', ['New card'])
   })
 
@@ -133,6 +133,7 @@ void t.test('the kanban board', { skip, timeout: 280_000 }, async (t) => {
     await bob.openCard('From a script')
     await bob.edit('By Bob')
     await ann.shows(t, '.card .lock', ['Bob is editing'])
+    await bob.shows(t, '.card .lock', ['You are editing'])
     await ann.openCard('From a script')
     await ann.button('Edit').click()
     await ann.shows(t, 'dialog [role=alert]', ['Bob Lindqvist is editing this card'])
@@ -340,7 +341,7 @@ void t.test('the boards and counts of one user follow the changes of another', {
   t.strictSame(ann.problems, [])
 })
 
-void t.test("a card is overdue from the viewer's next day on", { skip }, async (t) => {
+void t.test("a due date follows the viewer's day, and names another year", { skip }, async (t) => {
   const server = await startExample(t)
   const author = await openBoard(t, server, 'UTC', '2030-01-01T12:00Z')
   await author.getByRole('button', { name: 'New card' }).click()
@@ -352,7 +353,9 @@ void t.test("a card is overdue from the viewer's next day on", { skip }, async (
     ['America/Los_Angeles', '2030-01-15T16:30-08:00', 'Jan 15'],
     ['America/Los_Angeles', '2030-01-16T00:00-08:00', 'Jan 15, overdue'],
     ['Asia/Kolkata', '2030-01-15T23:59+05:30', 'Jan 15'],
-    ['Asia/Kolkata', '2030-01-16T00:00+05:30', 'Jan 15, overdue']
+    ['Asia/Kolkata', '2030-01-16T00:00+05:30', 'Jan 15, overdue'],
+    ['America/Los_Angeles', '2029-12-31T23:59-08:00', 'Jan 15, 2030'],
+    ['Asia/Kolkata', '2031-01-01T00:00+05:30', 'Jan 15, 2030, overdue']
   ] as const) {
     const page = await openBoard(t, server, timezoneId, now)
     t.equal(await page.textContent('.card:has-text("Due soon") .due'), badge, now)

@@ -1,6 +1,6 @@
 // The kanban board in Chromium, after repeated presses, lost replies and changes by somebody else.
 import t, { type Test } from 'tap'
-import { skipWithout } from '../../helpers/browser.ts'
+import { openPage, skipWithout } from '../../helpers/browser.ts'
 import { startExample } from '../../helpers/example.ts'
 import { openAs, type KanbanTab } from '../../helpers/example/kanban-tab.ts'
 import { until } from '../../helpers/until.ts'
@@ -10,6 +10,14 @@ const skip = skipWithout('chromium')
 const MAY_BE_SAVED =
   'The connection failed, so this may have been saved. Check before you repeat it.'
 const DRAFTS = '.drafts li > :is(strong, .prose, small)'
+
+/** Runs in the page, and notices a warning about a deleted card, however briefly it is shown. */
+const RECORD_WARNINGS = `
+  window.hasWarned = false
+  new MutationObserver(() => {
+    hasWarned ||= document.body.textContent.includes('no longer exists')
+  }).observe(document.body, { childList: true, subtree: true })
+`
 
 void t.test('the kanban board', { skip, timeout: 280_000 }, async (t) => {
   const server = await startExample(t)
@@ -73,7 +81,8 @@ void t.test('the kanban board', { skip, timeout: 280_000 }, async (t) => {
     await keyboard.up('Enter')
     t.equal(await ann.page.getByLabel('Description').inputValue(), '\n\n')
 
-    await ann.button('Cancel').focus()
+    // The summary has a Cancel button too while it streams.
+    await ann.page.locator('dialog').getByRole('button', { name: 'Cancel' }).focus()
     await keyboard.down('Enter')
     await ann.shows(t, ':focus', ['New card'])
     await keyboard.down('Enter')
@@ -159,6 +168,31 @@ void t.test('the kanban board', { skip, timeout: 280_000 }, async (t) => {
     bob.page.once('dialog', (confirmation) => confirmation.dismiss())
     await bob.button('Discard').click()
     await bob.shows(t, '.drafts .prose', ['Nearly done'])
+  })
+
+  await t.test('warns those who have a deleted card open, but not its deleter', async (t) => {
+    await bob.openCard('Set up the staging server')
+    await ann.page.evaluate(RECORD_WARNINGS)
+    await deleteAsAnn('Set up the staging server')
+    await bob.shows(t, '.board > .notice p', ['The card no longer exists.'])
+    // The reply follows the broadcast.
+    await ann.failureOf(({ $call }) => $call === 'cards.delete')
+    await ann.button('Members').click()
+    t.notOk(await ann.page.evaluate('hasWarned'))
+  })
+
+  await t.test('warns a user whose own deletion was rejected earlier', async (t) => {
+    await addCard(ann, 'Contested')
+    await ann.openCard('Contested')
+    await ann.edit('Mine')
+    await bob.openCard('Contested')
+    bob.page.once('dialog', (confirmation) => confirmation.accept())
+    await bob.button('Delete').click()
+    await bob.shows(t, 'dialog [role=alert]', ['Ann Okafor is editing this card'])
+    await ann.button('Cancel').click()
+    await ann.closeDialog()
+    await deleteAsAnn('Contested')
+    await bob.shows(t, '.board > .notice p', ['The card no longer exists.'])
   })
 
   await t.test('restores a draft after Escape, and asks before a reload discards it', async (t) => {
@@ -261,6 +295,36 @@ void t.test('the page explains its failures in plain words', { skip }, async (t)
   await tab.page.route('**/kanban/login', (route) => route.abort())
   await tab.page.getByRole('button', { name: 'Bob' }).click()
   await tab.shows(t, '[role=alert]', ['The login has failed. Try again later.'])
+})
+
+void t.test('the page says that its list of boards has failed to load', { skip }, async (t) => {
+  const { page } = await openPage(t, 'about:blank')
+  let isFailing = true
+  await page.routeWebSocket('**/ws/kanban*', (socket) => {
+    const server = socket.connectToServer()
+    socket.onMessage((frame) => {
+      server.send(isFailing ? String(frame).replace('boards.list', 'boards.missing') : frame)
+    })
+  })
+  await page.goto((await startExample(t)).http('/kanban#launch'))
+  await page.getByRole('button', { name: 'Ann' }).click()
+  const retry = page.getByRole('button', { name: 'Boards not loaded. Try again' })
+  await retry.waitFor()
+  isFailing = false
+  await retry.click()
+  await page.getByRole('link', { name: 'Website launch' }).waitFor()
+  t.equal(await retry.count(), 0)
+})
+
+void t.test('a login without a response fails, and can be repeated', { skip }, async (t) => {
+  const { page } = await openPage(t, (await startExample(t)).http('/kanban'))
+  await page.clock.install()
+  await page.route('**/kanban/login', () => {}, { times: 1 })
+  await page.getByRole('button', { name: 'Ann' }).click()
+  await page.clock.fastForward(10_000)
+  t.equal(await page.textContent('[role=alert]'), 'The login has failed. Try again later.')
+  await page.getByRole('button', { name: 'Ann' }).click()
+  await page.waitForSelector('.board')
 })
 
 /** Returns the calls of a procedure that the tab has made so far. */

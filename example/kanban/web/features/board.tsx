@@ -9,7 +9,7 @@ import { describeError } from '../ui/errors.tsx'
 import { Icon } from '../ui/icon.tsx'
 import { Placeholder } from '../ui/placeholder.tsx'
 import { applyChange } from './board-changes.ts'
-import { CardDialog } from './card-dialog.tsx'
+import { CardDialog, MissingCard } from './card-dialog.tsx'
 import { Columns } from './columns.tsx'
 import { MembersDialog } from './members.tsx'
 import { NewCardDialog } from './new-card.tsx'
@@ -59,6 +59,11 @@ function BoardView ({ board, isLive }: { board: Board, isLive: boolean }) {
   const closeDialog = (): void => setDialog(undefined)
   const closeCard = (): void => setOpenCardId(undefined)
 
+  /** The user may have opened another card while the reply was in flight. */
+  function closeDeletedCard (cardId: string): void {
+    setOpenCardId((current) => current === cardId ? undefined : current)
+  }
+
   return (
     <main className='board' data-live={isLive}>
       <header>
@@ -88,12 +93,7 @@ function BoardView ({ board, isLive }: { board: Board, isLive: boolean }) {
       {!isLive && (
         <p className='notice wait' role='status'>Reconnecting. This board may be out of date.</p>
       )}
-      {openCardId && !openCard && (
-        <div className='notice wait with-action'>
-          <p role='status'>The card no longer exists.</p>
-          <button onClick={closeCard}>Dismiss</button>
-        </div>
-      )}
+      {openCardId && !openCard && <MissingCard cardId={openCardId} onDismiss={closeCard} />}
       {isSummaryOpen && <Summary boardId={board.id} onClose={() => setIsSummaryOpen(false)} />}
       <Columns cards={board.cards} canMove={isEditor && isLive} onOpen={setOpenCardId} />
 
@@ -112,6 +112,7 @@ function BoardView ({ board, isLive }: { board: Board, isLive: boolean }) {
           card={openCard}
           canEdit={isEditor && isLive}
           onClose={closeCard}
+          onDeleted={() => closeDeletedCard(openCard.id)}
         />
       )}
     </main>

@@ -1,4 +1,4 @@
-import { useMutation } from '@tanstack/react-query'
+import { useIsMutating, useMutation } from '@tanstack/react-query'
 import { useState } from 'react'
 import { COLUMN_NAMES } from '../../shared/board.ts'
 import { USER_NAMES } from '../../shared/users.ts'
@@ -16,12 +16,18 @@ interface CardDialogProps {
   card: Card
   canEdit: boolean
   onClose: () => void
+  /** Called when this tab has deleted the card, even if the dialog is gone by then. */
+  onDeleted: () => void
 }
 
-export function CardDialog ({ board, card, canEdit, onClose }: CardDialogProps) {
+export function CardDialog ({ board, card, canEdit, onClose, onDeleted }: CardDialogProps) {
   const { api } = useSession()
   const [isEditing, setIsEditing] = useState(false)
-  const remove = useMutation({ mutationFn: api.cards.delete })
+  const remove = useMutation({
+    mutationKey: deletionOf(card.id),
+    mutationFn: api.cards.delete,
+    onSuccess: onDeleted
+  })
 
   function handleDelete (): void {
     if (confirm(`Delete “${card.title}” and its comments?`)) {
@@ -60,4 +66,20 @@ export function CardDialog ({ board, card, canEdit, onClose }: CardDialogProps) 
       <Comments card={card} />
     </Dialog>
   )
+}
+
+/** Takes the place of a dialog whose card has disappeared. */
+export function MissingCard ({ cardId, onDismiss }: { cardId: string, onDismiss: () => void }) {
+  // The broadcast of this tab's own deletion arrives before the reply.
+  const isDeleting = useIsMutating({ mutationKey: deletionOf(cardId) }) > 0
+  return !isDeleting && (
+    <div className='notice wait with-action'>
+      <p role='status'>The card no longer exists.</p>
+      <button onClick={onDismiss}>Dismiss</button>
+    </div>
+  )
+}
+
+function deletionOf (cardId: string): string[] {
+  return ['delete card', cardId]
 }

@@ -10,7 +10,7 @@ export function Overview ({ boardId }: { boardId: string }) {
     queryClient: queries,
     only: [{ path: 'boards' }, { path: 'overview' }]
   })
-  const { data: boards } = useQuery(queryOf(api.boards.list, undefined))
+  const { data: boards, isLoadingError, refetch } = useQuery(queryOf(api.boards.list, undefined))
   const { data: counts } = useQuery(queryOf(api.overview.openCards, undefined))
 
   return (
@@ -21,6 +21,9 @@ export function Overview ({ boardId }: { boardId: string }) {
           {counts?.[id] !== undefined && <small>{counts[id]} open</small>}
         </a>
       ))}
+      {isLoadingError && (
+        <button onClick={() => { void refetch() }}>Boards not loaded. Try again</button>
+      )}
     </nav>
   )
 }
