@@ -1,5 +1,5 @@
 // The pages without a bundler, after wrong addresses, double clicks, lost replies and restarts.
-import type { Page } from 'playwright-core'
+import type { Page, Route } from 'playwright-core'
 import t, { type Test } from 'tap'
 import { openPage, skipWithout } from '../helpers/browser.ts'
 import { startExample } from '../helpers/example.ts'
@@ -132,6 +132,51 @@ void t.test('each tab keeps its own LLM response, and a new one shows the last',
   await third.clock.setFixedTime(Date.now() + 2 * 3_600_000)
   await third.reload()
   await shows(t, third, '#question, #state', ['Delete second', 'expired: please ask again'])
+})
+
+void t.test('the chat shows the date of a message from an earlier day', { skip }, async (t) => {
+  const url = (await example).http('/chat?nick=ann&room=dates')
+  const { page } = await openPage(t, url, { locale: 'en-GB', timezoneId: 'UTC' })
+  await submit(page, '#text', 'Good night')
+  const time = page.locator('#messages .message time')
+  const sentAt = new Date(await time.getAttribute('datetime') ?? '')
+
+  for (const [now, expected] of [
+    [new Date(sentAt).setUTCHours(23, 59, 59, 999), /^\d\d:\d\d$/],
+    [new Date(sentAt).setUTCHours(24, 0, 0, 0), /^\d+ \w+ \d{4}, \d\d:\d\d$/]
+  ] as const) {
+    await page.clock.setFixedTime(now)
+    await page.reload()
+    t.match(await time.textContent(), expected)
+  }
+})
+
+void t.test('Gossip says why it has no form, and loads its games again', { skip }, async (t) => {
+  const url = (await example).http('/gossip')
+  const failures: Record<string, (route: Route) => unknown> = {
+    'a network error': (route) => route.abort(),
+    'an error status': (route) => route.fulfill({ status: 503, json: { statusCode: 503 } }),
+    "a proxy's page": (route) => route.fulfill({ body: '<h1>Log in</h1>' }),
+    'no response': () => {}
+  }
+  for (const [name, fail] of Object.entries(failures)) {
+    await t.test(name, async (t) => {
+      const { page } = await openPage(t, 'about:blank')
+      await page.clock.install()
+      let isFailing = true
+      await page.route('**/demo-games', (route) => isFailing ? fail(route) : route.continue())
+      await page.goto(url, { waitUntil: 'commit' })
+      await page.waitForSelector('#state[data-state=open]')
+      await page.clock.fastForward(10_000)
+      await shows(t, page, '#no-form', ['Cannot load the demo games for the form. Trying again …'])
+
+      isFailing = false
+      await page.clock.fastForward(3000)
+      await submit(page, '#text', name)
+      await shows(t, page, '#talk .text', [name])
+      t.notOk(await page.isVisible('#no-form'))
+    })
+  }
 })
 
 void t.test('Gossip explains what it removes, and shows no empty message', { skip }, async (t) => {

@@ -18,6 +18,7 @@ void t.test('the page shows the games', { ...options }, async (t) => {
   await page.waitForURL('**/gossip')
   await page.waitForSelector('#state[data-state=open]')
   await page.waitForSelector(`#socket-url >> text="${server.ws('/socket')}"`)
+  await page.waitForSelector('#no-form >> text=This server has no demo games')
   t.notOk(await page.locator('#speak').isVisible(), 'no form to talk, without the demo games')
   t.equal(await page.locator('#games .game').count(), 0)
 
