@@ -13,7 +13,7 @@ export function membersOf (schema: object, compilers: MessageCompilers): Member[
   const isJson = compilers.isJsonSchema(schema)
   // The target of a dynamic reference depends on the enclosing schemas, so it cannot stand alone.
   const extract = (part: Located): object[] =>
-    canBundle(part, 'validate') ? [isJson ? bundle(part, 'validate', false) : part.schema] : []
+    canBundle(part) ? [isJson ? bundle(part, 'validate', false) : part.schema] : []
   return expand(compilers.locate(schema), []).map(({ parts, alternatives }) => ({
     // The whole schema comes last, so that the error describes the member.
     schemas: () => [...alternatives.flatMap(extract), schema],

@@ -4,13 +4,14 @@
  */
 import SerializerSelector from '@fastify/fast-json-stringify-compiler'
 import { decode, encode } from '@msgpack/msgpack'
+import { Ajv2020 } from 'ajv/dist/2020.js'
 import t, { type Test } from 'tap'
 import { Type } from 'typebox'
 import { connect } from '../../helpers/client.ts'
 import { procedure, start } from '../../helpers/procedures/server.ts'
 import { randomFrom, runs } from '../../helpers/random.ts'
 import { CAMPAIGN } from '../../helpers/scale.ts'
-import { addUntyped, startServer } from '../../helpers/server.ts'
+import { addUntyped, startServer, startWithCompilers } from '../../helpers/server.ts'
 import { LinkedSchemas } from '../differential/linked-schemas.ts'
 import type { Schema } from '../differential/send-schemas.ts'
 
@@ -113,6 +114,48 @@ void t.test('`#` refers to a nested $id if two types have one $dynamicAnchor', a
   send.properties.deputy = { $dynamicRef: '#person' }
   t.strictSame(await sendAll(t, send, onBothPaths(PROFILE)), [STRIPPED, STRIPPED])
 })
+
+void t.test("a $dynamicAnchor tightens a schema of the app's own validator", async (t) => {
+  const ajv = new Ajv2020({ strict: false })
+  ajv.addSchema(buildTree())
+  const eventOf = (name: string) => Type.Object({ event: Type.Literal(name) })
+  const action = Type.Union([eventOf('add'), eventOf('remove')])
+  const receive = {
+    $id: 'short-tree',
+    $dynamicAnchor: 'node',
+    $ref: 'tree',
+    properties: { name: { type: 'string', maxLength: 3 }, action }
+  }
+  const server = await startWithCompilers(t, {
+    validator: ({ schema }: any) => ajv.compile(schema)
+  }, {
+    schema: { websocket: { receive } },
+    websocketHandler: {
+      handleIn: (_message, _state, ws) => ws.push('accepted'),
+      handleInvalid: (_problem, _state, ws) => ws.push('rejected')
+    }
+  })
+  const client = await connect(t, server.url('/'))
+  t.equal(await client.ask({ name: 'a', kids: [{ name: 'b' }] }), 'accepted')
+  t.equal(await client.ask({ name: 'a', kids: [{ name: 'too long' }] }), 'rejected')
+})
+
+void t.test('a custom serializer can follow a $dynamicRef beside a nested `#`', async (t) => {
+  function serializerCompiler ({ schema }: any) {
+    const validate = new Ajv2020({ strict: false }).compile(schema)
+    return (value: unknown) => JSON.stringify(validate(value) ? value : 'invalid')
+  }
+  const city = { $ref: '#/$defs/text' }
+  const address = { $id: 'address', $defs: { text }, properties: { city } }
+  const send = { type: 'object', required: ['tree'], properties: { tree: buildTree(), address } }
+  const message = { tree: { name: 'a', kids: [{ name: 'b' }] }, address: { city: 'Oslo' } }
+  t.strictSame(await sendAll(t, send, [message], { route: { serializerCompiler } }), [message])
+})
+
+function buildTree (): Schema {
+  const kids = { type: 'array', items: { $dynamicRef: '#node' } }
+  return { $id: 'tree', $dynamicAnchor: 'node', type: 'object', properties: { name: text, kids } }
+}
 
 void t.test('`#` refers to a schema with an $id inside a shared one', async (t) => {
   const shared = [{ $id: 'people', ...buildProfile({}), definitions: { manager: buildManager() } }]

@@ -1,4 +1,6 @@
-import { bundle, canBundle, findRecursiveMembers, type Purpose } from './bundle.ts'
+import {
+  bundle, canBundle, findRecursiveMembers, isMisread, reachableFrom, type Purpose, type Rewrite
+} from './bundle.ts'
 import type { MessageCompilers } from '../compilers.ts'
 import type { Literal } from './discriminator.ts'
 import { buildMeter, type Meter } from './meter.ts'
@@ -35,19 +37,39 @@ export function compileDispatching<T> (
   schema: object, compilers: MessageCompilers, builder: Builder<T>
 ): T {
   const root = compilers.locate(schema)
-  const extract: Extract = (part) => {
-    const meter = builder.isLimited === true ? buildMeter(part, compilers) : undefined
-    return { schema: bundle(part, builder.purpose, part === root, meter?.rewrite), meter }
-  }
   try {
-    return compilers.isJsonSchema(schema) && canBundle(root, builder.purpose)
-      ? compilePart(root, builder, extract)
-      : compilePart(withoutReferences(root), builder, undefined)
+    const extract = compilers.isJsonSchema(schema)
+      ? buildExtract(root, compilers, builder)
+      : undefined
+    return compilePart(extract === undefined ? withoutReferences(root) : root, builder, extract)
   } catch {
     // Either the compiler does not accept a part, for example because a custom keyword contains a
     // reference, or the schema is invalid. In that case this throws the error to report.
     return builder.compile(schema, root)
   }
+}
+
+/** Returns undefined if the parts of the schema must be compiled as they are. */
+function buildExtract<T> (
+  root: Located, compilers: MessageCompilers, { purpose, isLimited }: Builder<T>
+): Extract | undefined {
+  if (canBundle(root)) {
+    return (part) => {
+      const meter = isLimited === true ? buildMeter(part, compilers) : undefined
+      return { schema: bundle(part, purpose, part === root, meter?.rewrite), meter }
+    }
+  }
+  // Fastify's serializer ignores dynamic references, so it loses nothing in a bundle.
+  const isFastifySerializer = purpose === 'serialize' && !compilers.hasCustomSerializer
+  if (!isFastifySerializer || !reachableFrom([root]).some(isMisread)) return undefined
+  return (part) =>
+    ({ schema: bundle(part, purpose, part === root, omitDynamicAnchor), meter: undefined })
+}
+
+/** Two anchors of one name would collide in a bundle, which has no `$id`s. */
+const omitDynamicAnchor: Rewrite = (copy) => {
+  delete copy['$dynamicAnchor']
+  return copy
 }
 
 /**
