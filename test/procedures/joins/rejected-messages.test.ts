@@ -125,14 +125,16 @@ test('a join that starts over does not report its messages as expired', async (t
   await write(REJECTED)
   await rejoin(before)
   await write(1)
-  await rejoin((await peer.next()).position)
+  const { position: after } = await peer.next()
+  await rejoin(after)
   t.equal(countWarnings(), 0)
   t.hasStrict(websock.stats().kept, { recovered: 0, missed: 0 })
 
   await websock.clearHistory(LINES)
   await rejoin(before)
+  await rejoin(after)
   t.equal(countWarnings(), 1)
-  t.hasStrict(websock.stats().kept, { recovered: 0, missed: 1 })
+  t.hasStrict(websock.stats().kept, { recovered: 0, missed: 2 })
 })
 
 test('a rejected message in a replay does not cost the rest of it', async (t, clock) => {
