@@ -186,17 +186,23 @@ void t.test('a guard can close for a message without a callback, with its own co
   t.strictSame(await client.closed, { code: 4401, reason: 'log in' })
 })
 
-void t.test('guard gets the validated message, and then handleInvalid the sent one', async (t) => {
+void t.test('guard gets the validated message, although it has no callback', async (t) => {
   const server = await startWithoutLeave(t, z.object({ event: z.string() }), {
-    guard: (message: unknown, _state: unknown, ws: any) => ws.ok({ guarded: message }),
-    handleInvalid: ({ message, frame }: any, state: object, ws: any) =>
-      ws.push(JSON.stringify({ ...state, message, data: frame.data }))
+    guard: (message: unknown, _state: unknown, ws: any) => ws.push(JSON.stringify(message))
   })
   const client = await connect(t, server.url('/'))
-  const message = { event: 'leave', id: 7 }
-  t.strictSame(JSON.parse(String(await client.ask(message))), {
-    guarded: { event: 'leave' }, message, data: JSON.stringify(message)
+  t.equal(await client.ask({ event: 'leave', id: 7 }), '{"event":"leave"}')
+})
+
+void t.test('handleInvalid gets a message without a callback in place of guard', async (t) => {
+  const server = await startWithoutLeave(t, z.object({ event: z.string() }), {
+    guard: ({ event }: any, _state: unknown, ws: any) =>
+      event === 'say' ? undefined : ws.stop('normal', [4403, 'forbidden']),
+    handleInvalid: ({ message }: any, _state: unknown, ws: any) => ws.push(JSON.stringify(message))
   })
+  const client = await connect(t, server.url('/'))
+  t.equal(await client.ask({ event: 'leave', id: 7 }), '{"event":"leave","id":7}')
+  t.equal(await client.ask({ event: 'say' }), 'said')
 })
 
 void t.test('an empty handleIn ignores the messages without a callback', async (t) => {
