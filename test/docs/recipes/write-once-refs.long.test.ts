@@ -99,7 +99,7 @@ void t.test('refs and writeOnce', { skip: skipWithout('postgres') }, async (t) =
     const saveOlder = () => api.notes.replace({ text: 'older' }, { retry: true, ref: 'own' })
 
     await pool.query("ALTER TABLE notes ADD CONSTRAINT obstacle CHECK (text <> 'older')")
-    await t.rejects(saveOlder(), { statusCode: 500 })
+    await t.rejects(saveOlder(), { name: 'ReplyError', statusCode: 500 })
     await pool.query('ALTER TABLE notes DROP CONSTRAINT obstacle')
     await api.notes.replace({ text: 'newer' })
     await saveOlder()
