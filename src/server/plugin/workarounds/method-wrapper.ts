@@ -6,8 +6,8 @@ type Method = (this: FastifyInstance, ...args: unknown[]) => unknown
  * Calls `before` ahead of each call of a method of the instance and its children. `before` may
  * throw, and may replace items of `args`. Does nothing if the method does not exist.
  *
- * Every Fastify method that this library patches goes through this file. ../../upgrade/README.md
- * lists them, with the reasons.
+ * Every Fastify method that this library patches goes through this file. src/WORKAROUNDS.md lists
+ * them, with the reasons.
  */
 export function wrapMethod (
   instance: FastifyInstance,
