@@ -10,8 +10,14 @@ const noPython = noSymlinks || skipWithoutPython()
 const noBrowser = noSymlinks || skipWithout('chromium')
 
 const REMOVE_MEMBERS = "members.set('lobby', [])"
+const WRONG_LOGIN = { password: 'wrong' }
 const FORGE_TOKENS = `
   app.addHook('onSend', async ({ url }, _reply, payload) => url === '/token' ? 'forged' : payload)`
+/** Answers the first request for a token with a page in Latin-1, and the second in ASCII. */
+const CAPTIVE_PORTAL = String.raw`
+  const pages = [Buffer.from('<p>Caf\xe9', 'latin1'), '<html>\n<p>Log in']
+  app.addHook('onSend', async ({ url }, _reply, payload) =>
+    url === '/token' ? pages.shift() ?? payload : payload)`
 
 /** Lets each line of the tablet's input be a Python expression. */
 const withExpressions = (program: string) => program.replace('int(line)', 'eval(line)')
@@ -65,15 +71,32 @@ void t.test('the tablet repeats a message after a rate limit or a failure', {
   t.strictSame(tablet.log.match(/(?<=Reconnecting after )\d+/g), ['1008', '1011', '1013'])
 })
 
-for (const { cause, extra, password, code, sockets, status } of [
+void t.test('the tablet gets past a captive portal', { skip: noPython }, async (t) => {
+  const project = createProject(t, CAPTIVE_PORTAL)
+  const tablet = startTablet(t, project, (await startNode(t, project)).port)
+  tablet.stdin.end('1\n2\n')
+
+  t.equal(await tablet.exited, 0)
+  t.strictSame(readSaved(project), [1, 2])
+})
+
+void t.test('the page gets past a captive portal', { skip: noBrowser }, async (t) => {
+  const { port } = await startNode(t, createProject(t, CAPTIVE_PORTAL))
+  const page = await openScoreboard(t, port)
+
+  await eventually(async () => await page.readStatus() === 'Live')
+  t.equal(page.countSockets(), 1)
+})
+
+for (const { cause, extra, login = {}, code, sockets, status } of [
   { cause: 'is not a member', extra: REMOVE_MEMBERS, code: 4403, sockets: 1, status: /member/ },
   { cause: 'has invalid tokens', extra: FORGE_TOKENS, code: 4401, sockets: 2, status: /log in/ },
-  { cause: 'has a wrong password', password: 'wrong', code: 4401, sockets: 0, status: /log in/ }
+  { cause: 'has a wrong password', login: WRONG_LOGIN, code: 4401, sockets: 0, status: /log in/ }
 ]) {
   void t.test(`the tablet stops if its user ${cause}`, { skip: noPython }, async (t) => {
     const project = createProject(t, extra)
     const node = await startNode(t, project)
-    const tablet = startTablet(t, project, node.port, password === undefined ? {} : { password })
+    const tablet = startTablet(t, project, node.port, login)
     tablet.stdin.end('1\n')
 
     t.equal(await tablet.exited, 1)
@@ -84,7 +107,7 @@ for (const { cause, extra, password, code, sockets, status } of [
 
   void t.test(`the page stops if its user ${cause}`, { skip: noBrowser }, async (t) => {
     const { port } = await startNode(t, createProject(t, extra))
-    const page = await openScoreboard(t, port, password)
+    const page = await openScoreboard(t, port, login)
 
     await eventually(async () => status.test(await page.readStatus() ?? ''))
     t.equal(page.countSockets(), sockets)

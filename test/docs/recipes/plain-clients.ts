@@ -5,6 +5,7 @@ import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { DatabaseSync } from 'node:sqlite'
+import type { Page } from 'playwright-core'
 import type { Test } from 'tap'
 import { openPage } from '../../helpers/browser.ts'
 import { createFolder } from '../../helpers/brokers.ts'
@@ -108,8 +109,13 @@ export function startTablet (
   return tablet
 }
 
-export async function openScoreboard (t: Test, port: number, password = PASSWORD) {
+/** Opens scoreboard.html. `prepare` receives the empty page first. */
+export async function openScoreboard (
+  t: Test, port: number,
+  { password = PASSWORD, prepare = async (_page: Page): Promise<unknown> => undefined } = {}
+) {
   const { page } = await openPage(t, 'about:blank')
+  await prepare(page)
   const errors: string[] = []
   page.on('pageerror', (error) => errors.push(error.message))
   page.on('dialog', (dialog) => dialog.accept(password))
@@ -117,6 +123,7 @@ export async function openScoreboard (t: Test, port: number, password = PASSWORD
   page.on('websocket', () => { sockets++ })
   await page.goto(`http://127.0.0.1:${port}/scoreboard.html`)
   return {
+    page,
     errors,
     countSockets: () => sockets,
     readTotal: async () => Number(await page.textContent('#total')),
