@@ -47,11 +47,11 @@ void t.test('the tablet discards a message after 1009', { skip: noPython }, asyn
   t.match(tablet.log, /Discarded.* 1009 /)
 })
 
-void t.test('the tablet repeats a message after a rate limit or a failure', {
+void t.test('the tablet repeats a message after a close with another cause', {
   skip: noPython
 }, async (t) => {
   const project = createProject(t, `
-    const closes = [[1008, 'rate limit'], [1011], [1013]]
+    const closes = [[1008, 'rate limit'], [1008, 'replaced'], [1011]]
     app.get('/flaky', {
       websocketHandler: {
         handleIn ({ data }, _state, ws) {
@@ -68,7 +68,7 @@ void t.test('the tablet repeats a message after a rate limit or a failure', {
 
   t.equal(await tablet.exited, 0)
   t.equal(tablet.saved, 1)
-  t.strictSame(tablet.log.match(/(?<=Reconnecting after )\d+/g), ['1008', '1011', '1013'])
+  t.strictSame(tablet.log.match(/(?<=Reconnecting after )\d+/g), ['1008', '1008', '1011'])
 })
 
 void t.test('the tablet gets past a captive portal', { skip: noPython }, async (t) => {
