@@ -40,7 +40,7 @@ export class LifeModel {
   halfClosed = false
   /** The close code of a rejected frame that waits for its turn. */
   rejection: number | undefined
-  /** The items ahead of that frame. The test's own ping follows them, so all are handled. */
+  /** The items that are handled before that frame: those up to the client's last one. */
   #beforeRejection: MailboxItem[] = []
   /** True during a shutdown with `finish`. */
   #finishes = false
@@ -111,7 +111,9 @@ export class LifeModel {
     if (this.ended || this.#finishes) return
     if (this.shutdown !== 'drop') {
       this.#finishes = true
-      if (this.shutdown === 'receipts') this.#lastAdmitted = this.#read
+      if (this.shutdown === 'receipts') {
+        this.#lastAdmitted = Math.min(this.#lastAdmitted, this.#read)
+      }
       return this.#finishIfIdle()
     }
     this.#drains = this.running !== undefined
@@ -127,7 +129,13 @@ export class LifeModel {
   rejectFrame (code: number): void {
     if (this.ended) return
     this.rejection = code
-    this.#beforeRejection = [...this.#waiting]
+    // With receipts, the queued frames go back to the client instead.
+    if (this.shutdown === 'receipts') this.#lastAdmitted = this.#receipt.begun
+    // The test's own ping follows all items, except after the close frame of a shutdown.
+    const last = this.halfClosed
+      ? this.#waiting.findLastIndex(({ kind }) => kind === 'frame')
+      : this.#waiting.length - 1
+    this.#beforeRejection = this.#waiting.slice(0, last + 1)
     if (this.running === undefined) this.#rejectIfDue()
   }
 
