@@ -41,7 +41,7 @@ export type Kind = 'ours' | 'ws'
 
 export type Servers = Awaited<ReturnType<typeof startServers>>
 
-const LIMITS = { large: 80_000, small: 300 } as const
+export const LIMITS = { large: 80_000, small: 300 } as const
 const MAX_BUFFERED_BYTES = 2 ** 28
 const CLOSE_TIMEOUT_MS = 10_000
 

@@ -1,6 +1,6 @@
 import t, { type Test } from 'tap'
 import {
-  perform, startServers, type Kind, type Outcome, type Script
+  LIMITS, perform, startServers, type Kind, type Outcome, type Script
 } from '../helpers/differential.ts'
 import { hasInvalidText, readFrame } from '../helpers/frames.ts'
 import { buildScript } from '../helpers/fuzz.ts'
@@ -17,8 +17,8 @@ import { HTTPS } from '../helpers/server.ts'
  * - A protocol error in the packet of the FIN (`hasty`): this library sends a close frame with the
  *   code, ws sends none.
  * - A peer that reads nothing and sends more than `maxMessageBytes` after the close frame of the
- *   server (`stuck` and `small`): this library disconnects it, so it gets only the first part of
- *   the bytes that ws sends.
+ *   server (`stuck`): this library disconnects it, so it gets only the first part of the bytes
+ *   that ws sends.
  * - A socket that fails (`rough`): the sent bytes are not compared.
  * - A reset directly behind the last packets: this library also handles what the kernel still
  *   holds when a write fails, ws loses it. If that has only a close frame or an error, it must be
@@ -115,11 +115,14 @@ function mayHaveLostInput (ours: Outcome, ws: Outcome, { hasty, rough }: Script)
 
 /** True for the same sent bytes, except for the intended differences. */
 function sentSameBytes (ours: Outcome, ws: Outcome, script: Script): boolean {
-  const { hasty, rough, small, stuck } = script
+  const { chunks, hasty, rough, small, stuck } = script
   if (rough !== undefined) return true
   const [own, other] = [frames(ours), frames(ws)]
   const rest = own.subarray(other.length)
-  if (own.length < other.length) return stuck && small && other.subarray(0, own.length).equals(own)
+  if (own.length < other.length) {
+    const canExceedLimit = Buffer.concat(chunks).length > LIMITS[small ? 'small' : 'large']
+    return stuck && canExceedLimit && other.subarray(0, own.length).equals(own)
+  }
   if (!own.subarray(0, other.length).equals(other)) return false
   return rest.length === 0 || (hasty && ours.ended.join() === `error ${codeOfClose(rest)}`)
 }
