@@ -121,7 +121,8 @@ function sentSameBytes (ours: Outcome, ws: Outcome, script: Script): boolean {
   const rest = own.subarray(other.length)
   if (own.length < other.length) {
     const canExceedLimit = Buffer.concat(chunks).length > LIMITS[small ? 'small' : 'large']
-    return stuck && canExceedLimit && other.subarray(0, own.length).equals(own)
+    const hasClosed = describeFrames(ws.wire).some((frame) => frame.startsWith('8 '))
+    return stuck && hasClosed && canExceedLimit && other.subarray(0, own.length).equals(own)
   }
   if (!own.subarray(0, other.length).equals(other)) return false
   return rest.length === 0 || (hasty && ours.ended.join() === `error ${codeOfClose(rest)}`)
