@@ -51,7 +51,7 @@ void t.test('the tablet repeats a message after a close with another cause', {
   skip: noPython
 }, async (t) => {
   const project = createProject(t, `
-    const closes = [[1008, 'rate limit'], [1008, 'replaced'], [1011]]
+    const closes = [[1008, 'rate limit'], [1008, 'replaced'], [1011], [1013]]
     app.get('/flaky', {
       websocketHandler: {
         handleIn ({ data }, _state, ws) {
@@ -68,7 +68,8 @@ void t.test('the tablet repeats a message after a close with another cause', {
 
   t.equal(await tablet.exited, 0)
   t.equal(tablet.saved, 1)
-  t.strictSame(tablet.log.match(/(?<=Reconnecting after )\d+/g), ['1008', '1008', '1011'])
+  const codes = tablet.log.match(/(?<=Reconnecting after )\d+/g)
+  t.strictSame(codes, ['1008', '1008', '1011', '1013'])
 })
 
 void t.test('the tablet gets past a captive portal', { skip: noPython }, async (t) => {
