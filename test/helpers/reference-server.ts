@@ -107,7 +107,9 @@ class Reference implements Answering {
   }
 
   #close (end: string, code: number): void {
-    if (this.websocket.readyState === this.websocket.OPEN) this.#end ??= end
+    // ws emits 'error' a tick late, so a FIN behind the rejected frame may have started the close.
+    const hasReadFin = this.life.socket?.readableEnded === true
+    if (this.websocket.readyState === this.websocket.OPEN || hasReadFin) this.#end ??= end
     this.#waiting = []
     this.websocket.close(code)
   }
