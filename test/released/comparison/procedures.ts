@@ -24,11 +24,15 @@ export async function runProgram (program: ProcedureProgram, libraries: Librarie
   // The delays of reconnects and rejoins are random.
   const { random } = Math
   Math.random = () => 0.5
+  // Time slices end by this clock, and decide the order of concurrent handlers.
+  const startedAt = performance.now()
+  performance.now = () => startedAt
   try {
     const users = ['ann', 'bob'].map((name) => new User(libraries, url, name, recorder.report))
     await drive(program, server, users, recorder)
   } finally {
     Math.random = random
+    Reflect.deleteProperty(performance, 'now')
     mock.timers.reset()
   }
   return recorder.trace
