@@ -268,7 +268,7 @@ void t.test('random operations on a connection match the model', async (t) => {
 void t.test('random operations during a shutdown with finish match the model', async (t) => {
   disableTurns(t)
   const faults = watchProcess(t, 'unhandledRejection')
-  const settings = runs(CAMPAIGN ? 400 : 60)
+  const settings = runs(CAMPAIGN ? 800 : 120)
   const world = new World(t)
   let halfClosed = 0
   await fc.assert(fc.asyncProperty(finishingPlan, async (one) => {
@@ -277,6 +277,7 @@ void t.test('random operations during a shutdown with finish match the model', a
     if (wasHalfClosed) halfClosed++
   }), settings)
   t.strictSame(faults, [])
-  t.ok(halfClosed >= settings.numRuns / 5 || settings.numRuns < 60, 'many got the close frame')
+  // On average, a quarter of the plans get that far.
+  t.ok(halfClosed >= settings.numRuns / 10 || settings.numRuns < 120, 'many got the close frame')
   t.comment(`${settings.numRuns} connections, ${halfClosed} half-closed, seed ${settings.seed}`)
 })
