@@ -278,6 +278,6 @@ void t.test('random operations during a shutdown with finish match the model', a
   }), settings)
   t.strictSame(faults, [])
   // On average, a quarter of the plans get that far.
-  t.ok(halfClosed >= settings.numRuns / 10 || settings.numRuns < 120, 'many got the close frame')
+  t.ok(halfClosed >= settings.numRuns / 5 || settings.numRuns < 60, 'many got the close frame')
   t.comment(`${settings.numRuns} connections, ${halfClosed} half-closed, seed ${settings.seed}`)
 })
