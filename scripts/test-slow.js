@@ -7,7 +7,7 @@ import { join } from 'node:path'
 
 const ROOT = join(import.meta.dirname, '..')
 /** Ends a file that hangs. The slowest ones take minutes on a busy machine. */
-const TIMEOUT_SECONDS = 900
+const TIMEOUT_SECONDS = 480
 /**
  * A suite has the files with one of its `names`, and those that import its `flag` from
  * test/helpers/scale.ts. Most long tests wait for timeouts, so more of them run at a time.
