@@ -169,6 +169,16 @@ for (const library of ['typed()', 'zod'] as const) {
   })
 }
 
+for (const library of ['typed()', 'zod'] as const) {
+  void t.test(`${library}: MessagePack carries a date of another realm`, async (t) => {
+    const send = await startSender(t, SCHEMAS[library], msgpack)
+    for (const path of PATHS) {
+      const received = await send(path, { data: [runInNewContext('new Date(1)')] })
+      t.strictSame(received, await send(path, { data: [new Date(1)] }), path)
+    }
+  })
+}
+
 /** Iterates from the top, which `JSON.stringify` ignores. */
 class Stack extends Array<unknown> {
   override [Symbol.iterator] () { return Array.from(this.values()).reverse().values() }

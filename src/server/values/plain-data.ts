@@ -140,7 +140,9 @@ export class Converter {
       return isLiteral(given) ? this.#convertFields(given) : this.#convertInstance(given)
     }
     this.mayHaveDateOrCycle = true
-    if (this.#purpose !== 'codec' && isDate(given)) return toPlainDate(given)
+    // An extension of a codec may look for a subclass, but no codec knows another realm's `Date`.
+    const keepsClass = this.#purpose === 'codec' && given instanceof Date
+    if (!keepsClass && isDate(given)) return toPlainDate(given)
     if (isKeptWhole(given)) return given
     const json = toJson(given)
     // The JSON form names its enum values, which protobufjs would encode as 0.
