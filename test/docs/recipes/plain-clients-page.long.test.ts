@@ -12,6 +12,10 @@ const CONTROLS = `
   app.post('/close', async ({ body }) => {
     for (const { ref } of app.websock.connections) ref.close(body.code)
     return ''
+  })
+  app.post('/replace', async () => {
+    for (const { ref } of app.websock.connections) await ref.replace()
+    return ''
   })`
 
 void t.test('an idle page keeps its connection by pinging', { skip }, async (t) => {
@@ -59,6 +63,14 @@ void t.test('the page tries a new token after each rejection of a login', { skip
     await eventually(() => board.countSockets() === sockets)
     await eventually(async () => await board.readStatus() === 'Live')
   }
+  t.strictSame(board.errors, [])
+})
+
+void t.test('the page stops when its connection is replaced', { skip }, async (t) => {
+  const { board, post } = await start(t)
+  await post('/replace', {})
+  await eventually(async () => await board.readStatus() === 'A newer connection has taken over')
+  t.equal(board.countSockets(), 1)
   t.strictSame(board.errors, [])
 })
 

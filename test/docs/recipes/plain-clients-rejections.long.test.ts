@@ -51,7 +51,7 @@ void t.test('the tablet repeats a message after a close with another cause', {
   skip: noPython
 }, async (t) => {
   const project = createProject(t, `
-    const closes = [[1008, 'rate limit'], [1008, 'replaced'], [1011], [1013]]
+    const closes = [[1008, 'rate limit'], [1011], [1013]]
     app.get('/flaky', {
       websocketHandler: {
         handleIn ({ data }, _state, ws) {
@@ -69,7 +69,32 @@ void t.test('the tablet repeats a message after a close with another cause', {
   t.equal(await tablet.exited, 0)
   t.equal(tablet.saved, 1)
   const codes = tablet.log.match(/(?<=Reconnecting after )\d+/g)
-  t.strictSame(codes, ['1008', '1008', '1011', '1013'])
+  t.strictSame(codes, ['1008', '1011', '1013'])
+})
+
+void t.test('the tablet stops and keeps its message when it is replaced', {
+  skip: noPython
+}, async (t) => {
+  const project = createProject(t, `
+    let isReplaced = false
+    app.get('/replacing', {
+      websocketHandler: {
+        handleIn ({ data }, _state, ws) {
+          if (isReplaced) return ws.push(data)
+          isReplaced = true
+          return ws.stop('normal', [1008, 'replaced'])
+        }
+      }
+    })`)
+  const { port } = await startNode(t, project)
+  const tablet = startTablet(t, project, port, {
+    edit: (program) => program.replace('/rooms/lobby/points', '/replacing')
+  })
+  tablet.stdin.end('1\n')
+
+  t.equal(await tablet.exited, 1)
+  t.match(tablet.log, /PermissionError: A newer connection has taken over/)
+  t.notMatch(tablet.log, /Discarded|Reconnecting/)
 })
 
 void t.test('the tablet gets past a captive portal', { skip: noPython }, async (t) => {
