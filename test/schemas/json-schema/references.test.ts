@@ -3,6 +3,7 @@
  * `FUZZ_SEED` and `FUZZ_RUNS` select other and more schemas.
  */
 import SerializerSelector from '@fastify/fast-json-stringify-compiler'
+import { decode, encode } from '@msgpack/msgpack'
 import { Ajv2020 } from 'ajv/dist/2020.js'
 import t, { type Test } from 'tap'
 import { Type } from 'typebox'
@@ -10,18 +11,53 @@ import { connect } from '../../helpers/client.ts'
 import { procedure, start } from '../../helpers/procedures/server.ts'
 import { randomFrom, runs } from '../../helpers/random.ts'
 import { CAMPAIGN } from '../../helpers/scale.ts'
-import { startWithCompilers } from '../../helpers/server.ts'
+import { addUntyped, startServer, startWithCompilers } from '../../helpers/server.ts'
 import { LinkedSchemas } from '../differential/linked-schemas.ts'
 import type { Schema } from '../differential/send-schemas.ts'
-import { count, objectOf, onBothPaths, ROUTES, sendAll, text } from './sending.ts'
 
 const { seed, numRuns } = runs(CAMPAIGN ? 600 : 20)
 
 t.setTimeout(Math.max(300_000, numRuns * 2000))
 
+const text = { type: 'string' }
+const count = { type: 'number' }
+const messagePack = { websocketOptions: { codec: { opcode: 'binary', encode, decode } } }
+
+interface Setup {
+  readonly shared?: readonly Schema[]
+  readonly route?: object
+}
+
+/** Sends the message twice: a `count` that needs coercion leaves it to the serializer. */
+function onBothPaths (message: object): object[] {
+  return [{ ...message, count: 1 }, { ...message, count: '1' }]
+}
+
+async function sendAll (t: Test, send: object, messages: readonly object[], setup: Setup = {}) {
+  const { url } = await startServer(t, (app) => {
+    for (const schema of setup.shared ?? []) app.addSchema(schema)
+    const websocketHandler = {
+      handleIn (_frame: unknown, _state: unknown, ws: any): unknown {
+        ws.send(messages)
+        return ws.stop()
+      }
+    }
+    addUntyped(app, { '/': { schema: { websocket: { send } }, websocketHandler, ...setup.route } })
+  }, { level: 'silent' })
+  const client = await connect(t, url('/'))
+  client.send('go')
+  await client.closed
+  return client.received.map((frame) =>
+    typeof frame === 'string' ? JSON.parse(frame) : decode(frame))
+}
+
 async function serveValidation (t: Test, input: object) {
   const { peer } = await start(t, { check: procedure.query({ input, handler: () => 'valid' }) })
   return async (value: object) => (await peer.ask('check', value)).result === 'valid'
+}
+
+function objectOf (properties: object, more: object = {}): Schema {
+  return { type: 'object', properties, ...more }
 }
 
 function besideAnotherEvent (member: object): object {
@@ -33,6 +69,12 @@ const buildProfile = (manager: object, more?: object) =>
   objectOf({ name: text, email: text, count, manager }, more)
 const PROFILE = { manager: { name: 'bob', manager: { name: 'cy', email: 'cy@example.com' } } }
 const STRIPPED = { count: 1, manager: { name: 'bob', manager: { name: 'cy' } } }
+
+const ROUTES: Record<string, () => object> = {
+  JSON: () => ({}),
+  MessagePack: () => messagePack,
+  "the route's serializer": () => ({ serializerCompiler: SerializerSelector()({}, {}) })
+}
 
 for (const [name, buildRoute] of Object.entries(ROUTES)) {
   void t.test(`${name}: \`#\` refers to the nearest schema with an $id`, async (t) => {

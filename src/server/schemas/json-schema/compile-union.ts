@@ -1,4 +1,6 @@
-import { bundle, canBundle, findRecursiveMembers, type Purpose } from './bundle.ts'
+import {
+  bundle, canBundle, findRecursiveMembers, isMisread, reachableFrom, type Purpose, type Rewrite
+} from './bundle.ts'
 import type { MessageCompilers } from '../compilers.ts'
 import type { Literal } from './discriminator.ts'
 import { buildMeter, type Meter } from './meter.ts'
@@ -51,11 +53,23 @@ export function compileDispatching<T> (
 function buildExtract<T> (
   root: Located, compilers: MessageCompilers, { purpose, isLimited }: Builder<T>
 ): Extract | undefined {
-  if (!canBundle(root)) return undefined
-  return (part) => {
-    const meter = isLimited === true ? buildMeter(part, compilers) : undefined
-    return { schema: bundle(part, purpose, part === root, meter?.rewrite), meter }
+  if (canBundle(root)) {
+    return (part) => {
+      const meter = isLimited === true ? buildMeter(part, compilers) : undefined
+      return { schema: bundle(part, purpose, part === root, meter?.rewrite), meter }
+    }
   }
+  // Fastify's serializer ignores dynamic references, so it loses nothing in a bundle.
+  const isFastifySerializer = purpose === 'serialize' && !compilers.hasCustomSerializer
+  if (!isFastifySerializer || !reachableFrom([root]).some(isMisread)) return undefined
+  return (part) =>
+    ({ schema: bundle(part, purpose, part === root, omitDynamicAnchor), meter: undefined })
+}
+
+/** Two anchors of one name would collide in a bundle, which has no `$id`s. */
+const omitDynamicAnchor: Rewrite = (copy) => {
+  delete copy['$dynamicAnchor']
+  return copy
 }
 
 /**
