@@ -1,3 +1,4 @@
+import { runInNewContext } from 'node:vm'
 import { decode, encode } from '@msgpack/msgpack'
 import t, { type Test } from 'tap'
 import { typed, type MixedCodec, type TextCodec } from '../../src/index.ts'
@@ -80,6 +81,34 @@ void t.test('throws for a message that JSON cannot represent, and sends nothing'
     await sim.settle()
   }
   t.strictSame(sim.socket.sent, [])
+})
+
+void t.test('throws for a date of another realm that the codec would lose', async (t) => {
+  const received: unknown[] = []
+  const codec = { opcode: 'binary', encode: (message: unknown) => encode(message), decode } as const
+  const { url } = await startServer(t, (app) => app.get('/', {
+    websocketOptions: { codec },
+    schema: { websocket: { receive: typed() } },
+    websocketHandler: { handleIn (message) { received.push(message) } }
+  }))
+  const client = connect(t, url('/'), { codec })
+  const foreign = runInNewContext('new Date(1)')
+  t.throws(() => client.send({ at: [foreign] } as never), {
+    name: 'TypeError',
+    message: 'The codec cannot hold the Date of another realm at at/0: convert it first'
+  })
+  client.send({ at: [new Date(foreign)] } as never)
+  await untilTrue(() => received.length > 0)
+  t.strictSame(received, [{ at: [new Date(1)] }])
+})
+
+void t.test('sends a date of another realm if the codec carries it', async (t) => {
+  const json: TextCodec = { opcode: 'text', encode: JSON.stringify, decode: JSON.parse }
+  for (const options of [{}, { codec: json }]) {
+    const sim = await simulate(t, options)
+    sim.client.send({ at: runInNewContext('new Date(1)') })
+    t.strictSame(sim.socket.sent, [{ at: '1970-01-01T00:00:00.001Z' }])
+  }
 })
 
 void t.test('sends a Buffer inside a message in its toJSON form', async (t) => {
