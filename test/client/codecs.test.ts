@@ -93,21 +93,26 @@ void t.test('throws for a date of another realm that the codec would lose', asyn
   }))
   const client = connect(t, url('/'), { codec })
   const foreign = runInNewContext('new Date(1)')
+  // MessagePack ignores `toJSON`, so this message must not count as proof that it carries the date.
+  client.send(Object.create({ toJSON: () => ({ at: foreign }) }))
   t.throws(() => client.send({ at: [foreign] } as never), {
     name: 'TypeError',
     message: 'The codec cannot hold the Date of another realm at at/0: convert it first'
   })
   client.send({ at: [new Date(foreign)] } as never)
-  await untilTrue(() => received.length > 0)
-  t.strictSame(received, [{ at: [new Date(1)] }])
+  await untilTrue(() => received.length === 2)
+  t.strictSame(received, [{}, { at: [new Date(1)] }])
 })
 
 void t.test('sends a date of another realm if the codec carries it', async (t) => {
   const json: TextCodec = { opcode: 'text', encode: JSON.stringify, decode: JSON.parse }
   for (const options of [{}, { codec: json }]) {
     const sim = await simulate(t, options)
-    sim.client.send({ at: runInNewContext('new Date(1)') })
-    t.strictSame(sim.socket.sent, [{ at: '1970-01-01T00:00:00.001Z' }])
+    const row = { at: runInNewContext('new Date(1)') }
+    sim.client.send({ row: { toJSON: () => row } })
+    sim.client.send({ row })
+    const expected = { row: { at: '1970-01-01T00:00:00.001Z' } }
+    t.strictSame(sim.socket.sent, [expected, expected])
   }
 })
 
