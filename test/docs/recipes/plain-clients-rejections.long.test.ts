@@ -72,7 +72,7 @@ void t.test('the tablet repeats a message after a close with another cause', {
   t.strictSame(codes, ['1008', '1011', '1013'])
 })
 
-void t.test('the tablet stops and keeps its message when it is replaced', {
+void t.test('the tablet stops, and discards nothing, when it is replaced', {
   skip: noPython
 }, async (t) => {
   const project = createProject(t, `
